@@ -198,4 +198,9 @@ struct QfsRequest {
 QfsRequest *qfs_request_new(QfsRequestType type, const char *key, QfsRequestDone done, gpointer user_data);
 void qfs_request_free(QfsRequest *request); /* accepts NULL */
 
+/* Does it only note that a value was read? */
+static inline gboolean qfs_is_note_of_reading(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
+}
+
 G_END_DECLS

@@ -72,7 +72,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
       QfsRequest *request = op->request;
       op->request = NULL;
       request->status = QFS_UNKNOWN;
-      if (op->internal != NULL)
+      if (op->own_done != NULL)
         qfs_request_free(request); /* the coordinator's own */
       else
         c->env->complete(c->env, request);
@@ -157,19 +157,16 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
   case QFS_REQUEST_WRITE:
   case QFS_REQUEST_CREATE:
   case QFS_REQUEST_SETATTR:
-    qfs_op_write(c, request);
-    break;
   case QFS_REQUEST_REMOVE:
-    qfs_op_remove(c, request);
-    break;
   case QFS_REQUEST_RENAME:
-    qfs_op_rename(c, request);
-    break;
   case QFS_REQUEST_LINK:
-    qfs_op_link(c, request);
+    if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE))
+      qfs_op_stage(c, request);
+    else
+      qfs_op_change(c, request, NULL, NULL);
     break;
   case QFS_REQUEST_SYNC:
-    qfs_op_sync(c, request);
+    qfs_op_sync(c, request, NULL, NULL);
     break;
   case QFS_REQUEST_NODE:
     qfs_op_node(c, request);

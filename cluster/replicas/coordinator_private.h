@@ -27,10 +27,10 @@
 #include "cluster/replicas/repair/repair.h"
 #include "cluster/replicas/rebalance/rebalance.h"
 #include "cluster/replicas/replication/chunked_values.h"
-#include "cluster/replicas/requests/op.h"
+#include "cluster/replicas/requests/requests.h"
 #include "cluster/replicas/membership/peer.h"
 #include "cluster/replicas/protocol/placement.h"
-#include "cluster/replicas/protocol/value_layout.h"
+#include "cluster/value_layout.h"
 #include "cluster/replicas/replication/quota.h"
 #include "cluster/replicas/replication/hedged_reads.h"
 #include "cluster/replicas/replication/disk_space.h"
@@ -108,7 +108,7 @@ struct QfsCoordinator {
   guint64 next_cookie;
   guint64 next_incarnation;
   GQueue ops;                     /* QfsOp by deadline */
-  GQueue open_ops;                /* QfsOp that sent chunks */
+  guint open_writes;              /* that sent chunks, and whose record is not at all holders */
   GQueue stalled;                 /* QfsOp waiting for a view or the clock */
   GQueue held_up;                 /* waiters.h: qfs_wait_while_held_up */
   gint64 held_up_until_us;        /* ... which look again then */
@@ -120,7 +120,7 @@ struct QfsCoordinator {
   /* Of directories, by number: directories.h */
   GHashTable *places;             /* -> key, as far as it is known */
   GHashTable *creating, *removing; /* -> how many make something there, remove it */
-  QfsOp *moving;                  /* D2; NULL: none */
+  const QfsClaims *moving;                 /* D2; NULL: none */
   guint64 next_number, number_ceiling; /* the last one that was given; the greatest that may be: settle.c */
   GHashTable *objects;            /* QfsObjectId* -> QfsObject */
   GQueue garbage;                 /* QfsGarbage by seq */

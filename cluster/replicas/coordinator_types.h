@@ -17,6 +17,5 @@ typedef struct QfsMend QfsMend;
 typedef struct QfsScrub QfsScrub;
 typedef struct QfsScrubRange QfsScrubRange;
 typedef struct QfsReclaim QfsReclaim;
-typedef struct QfsBatch QfsBatch;
 
 G_END_DECLS

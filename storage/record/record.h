@@ -2,7 +2,7 @@
  *
  * Owns: the in-memory form of a record, its canonical encoding, the total order of versions, its
  * checksum, and how a key splits into directory and name. Leaves to others: where records live
- * (replica.h), which nodes hold them (cluster/replicas/protocol/placement.h), what a file operation means (cluster/replicas/protocol/value_layout.h).
+ * (replica.h), which nodes hold them (cluster/replicas/protocol/placement.h), what a file operation means (cluster/value_layout.h).
  *
  * Invariants
  *  R1. A QfsRecord never changes once it was published (qfs_record_ref'd by anyone else): every

@@ -3,7 +3,7 @@
  *
  * An input is a row for one of the tables, column by column; or a record with any content; or an entry of the redo log.
  */
-#include "cluster/replicas/protocol/value_layout.h"
+#include "cluster/value_layout.h"
 #include "fs/util/xattrs.h"
 #include "fuzz.h"
 #include "storage/record/checksum.h"

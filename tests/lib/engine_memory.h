@@ -1,4 +1,4 @@
-/* engine_memory.h - an engine in one process's memory, so that fs/ can be tried and tested alone.
+/* engine_memory.h - an engine over the table in memory (kv_table.h), so that fs/ can be tried and tested alone.
  * Everything that QfsEngineOps promises except durability and replication. Thread-safe: one mutex.
  */
 #pragma once

@@ -99,7 +99,7 @@ endforeach
 
 # The front end alone, over an engine in memory.
 if is_variable('fs_dep')
-fs_memory_exe = executable('fs_memory', 'fs_memory_main.c', '../lib/engine_memory.c',
+fs_memory_exe = executable('fs_memory', 'fs_memory_main.c', '../lib/engine_memory.c', '../lib/kv_table.c',
   dependencies: fs_dep, build_by_default: false)
 test('mount-fs-memory', find_program('python3'), args: [files('test_fs_memory.py'), fs_memory_exe],
   suite: 'mount', protocol: 'tap', timeout: 600, priority: 600)

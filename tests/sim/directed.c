@@ -26,5 +26,6 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   directed_orphans_add();
   directed_listing_add();
   directed_storage_add();
+  directed_hosts_add();
   return g_test_run();
 }

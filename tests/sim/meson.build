@@ -10,7 +10,7 @@ sim = executable('sim',
   'directed_starts.c', 'directed_damage.c', 'directed_forget.c', 'directed_passed.c', 'directed_rest.c', 'directed_room.c', 'directed_orphans.c',
   'directed_catchup.c', 'directed_chunks.c',
   'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_sizes.c', 'directed_directories.c',
-  'directed_storage.c',
+  'directed_storage.c', 'hosts.c', 'hosts_model.c', '../lib/kv_table.c',
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 
 # Every 20th seed runs on SQLite. Longer campaigns are run by hand: tests/sim/run.sh.

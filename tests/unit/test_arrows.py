@@ -12,7 +12,7 @@ import sys
 
 FLOORS = [
     "storage/record", "storage/files", "storage/sqlite", "storage/log", "storage",
-    "cluster",
+    "cluster", "cluster/files",
     "cluster/replicas/protocol", "cluster/replicas/node", "cluster/replicas/membership", "cluster/replicas/replication",
     "cluster/replicas/requests", "cluster/replicas/gc", "cluster/replicas/rebalance", "cluster/replicas/repair",
     "cluster/replicas/recovery", "cluster/replicas/runtime",

@@ -1,5 +1,5 @@
 /* test_plan.c - layouts of values: a random run of writes and truncations against a plain buffer. */
-#include "cluster/replicas/protocol/value_layout.h"
+#include "cluster/value_layout.h"
 
 #include <string.h>
 

@@ -106,14 +106,9 @@ static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
   return !qfs_object_is_none(record->object) && qfs_is_lost(c, record->object.placement);
 }
 
-typedef struct {
-  guint64 id;
-  char *key;
-} Loss;
-
-static void lost_value_removed(QfsCoordinator *c, QfsStatus status, gpointer data) {
-  g_autofree Loss *loss = data;
-  g_autofree char *key = loss->key;
+static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  const QfsStatus status = request->status;
+  const char *key = request->key;
   QfsMover *r = c->mover;
   if (status == QFS_OK) {
     c->stat.lost_values++;
@@ -122,7 +117,7 @@ static void lost_value_removed(QfsCoordinator *c, QfsStatus status, gpointer dat
     if (c->config.watch != NULL)
       c->config.watch(key, c->config.watch_data);
   }
-  if (r == NULL || r->id != loss->id)
+  if (r == NULL || r->id != request->mark)
     return;
   if (status != QFS_OK) { /* the whole round again */
     begin_later(c);
@@ -136,10 +131,12 @@ static gboolean remove_lost(QfsCoordinator *c, QfsMover *r, GPtrArray *records) 
   guint64 id = r->id;
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
-    Loss *loss = g_new(Loss, 1);
-    *loss = (Loss){id, g_strdup(record->key)};
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, record->key, NULL, NULL);
+    request->flags = QFS_REMOVE_TIMESTAMP; /* it wins over this version, and over no later one */
+    request->timestamp = record->timestamp;
+    request->mark = id;
     r->left++;
-    qfs_remove_version(c, record, lost_value_removed, loss);
+    qfs_op_change(c, request, lost_value_removed, NULL);
     if (c->mover == NULL || c->mover->id != id)
       return FALSE;
   }

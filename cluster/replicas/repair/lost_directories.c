@@ -40,9 +40,7 @@ static void over(QfsCoordinator *c, Lost *lost, QfsStatus status) {
   answered(c, search);
 }
 
-typedef void (*Made)(QfsCoordinator *c, QfsOp *op, QfsStatus status);
-
-static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint flags, Made made) {
+static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint flags, QfsOwnDone made) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
   const gint64 now_ns = c->env->wall_ms(c->env) * 1000000;
   g_free(key);
@@ -57,31 +55,33 @@ static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint
                             .ctime_ns = now_ns,
                             .btime_ns = now_ns};
   request->now_ns = now_ns;
-  qfs_op_write_internal(c, request, made, lost);
+  qfs_op_change(c, request, made, lost);
 }
 
-static void directory_made(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
-  Lost *lost = op->internal_data;
+static void directory_made(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  Lost *lost = data;
+  const QfsStatus status = request->status;
   if (status == QFS_OK) {
     c->stat.remade_directories++;
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "a directory was lost, and something in it was not: that is in " LOST_AND_FOUND "/%" G_GUINT64_FORMAT " now",
             lost->number);
     if (c->config.watch != NULL)
-      c->config.watch(op->key->key, c->config.watch_data);
+      c->config.watch(request->key, c->config.watch_data);
   }
   over(c, lost, status);
 }
 
-static void place_made(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
-  Lost *lost = op->internal_data;
-  const QfsRecord *place = status == QFS_OK ? op->result : status == QFS_EXISTS ? op->key->newest : NULL;
+static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  Lost *lost = data;
+  const QfsStatus status = request->status;
+  const QfsRecord *place = request->record;
   if (place == NULL || place->kind != QFS_KIND_DIRECTORY) {
     over(c, lost, status);
     return;
   }
   if (status == QFS_OK && c->config.watch != NULL)
-    c->config.watch(op->key->key, c->config.watch_data);
+    c->config.watch(request->key, c->config.watch_data);
   g_autofree char *name = g_strdup_printf("%" G_GUINT64_FORMAT, lost->number);
   make(c, lost, qfs_key_in(place->number, name), lost->number, QFS_CREATE_NOT_EMPTY, directory_made);
 }

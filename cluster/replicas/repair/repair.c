@@ -147,13 +147,13 @@ static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
 
 static gboolean may_mend(QfsCoordinator *c, const QfsOp *op) {
   return qfs_can_write(c) && !c->view_dirty && !c->closing && c->purge == NULL &&
-         !qfs_is_blocked(c, op->key->hash);
+         !qfs_is_blocked(c, op->keys[0]->hash);
 }
 
 static void work_over(QfsCoordinator *c, QfsOp *op) {
   Work *work = op->extra;
   if (work->changed != 0)
-    qfs_key_bump(c, op->key->hash);
+    qfs_key_bump(c, op->keys[0]->hash);
   qfs_op_finish(c, op, work->failed ? QFS_NO_QUORUM : QFS_OK);
   qfs_op_release(c, op);
 }
@@ -178,7 +178,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   const Found *found = &work->at[node];
   const QfsNodeSet bit = QFS_NODE_BIT(node);
   const gboolean holds =
-      (qfs_placement_holders(op->key->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0;
+      (qfs_placement_holders(op->keys[0]->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0;
   const int order = qfs_record_compare(found->record, winner);
   if (!found->bad && ((work->holders & bit) == 0 || order == 0))
     return NULL;
@@ -186,7 +186,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
                                         : order < 0 ? QFS_MESSAGE_APPLY
                                                     : QFS_MESSAGE_REMOVE,
                                         node);
-  message->key = g_strdup(op->key->key);
+  message->key = g_strdup(op->keys[0]->key);
   message->print = found->print;
   message->durable = TRUE;
   message->records = qfs_records_new();
@@ -241,7 +241,7 @@ static void tell_removed(QfsCoordinator *c, const char *path, gpointer data) {
 
 static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   Work *work = op->extra;
-  QfsKey *key = op->key;
+  QfsKey *key = op->keys[0];
   QfsRecord *winner = NULL;
   if (op->request == NULL)
     return;
@@ -298,19 +298,19 @@ static void mend_step(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   work->mend->op = op;
-  if (!qfs_op_lock_keys(c, op) || !qfs_key_wait_acked(op->key, op))
+  if (!qfs_op_lock_keys(op) || !qfs_key_wait_acked(op->keys[0], op))
     return;
   work->mend->op = NULL;
   work->epoch = c->view.epoch;
-  work->holders = qfs_readable(c, op->key->hash);
+  work->holders = qfs_readable(c, op->keys[0]->hash);
   work->needed = work->mend->needed != 0;
   work->asked = work->holders | (work->mend->subjects & qfs_peers_alive(c)) |
-                (work->needed ? may_have_copies(c, op->key->hash) : 0);
+                (work->needed ? may_have_copies(c, op->keys[0]->hash) : 0);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
-    message->key = g_strdup(op->key->key);
+    message->key = g_strdup(op->keys[0]->key);
     qfs_rpc_send(c, &c->peer[node], message, inspected, qfs_op_ref(op));
   }
 }
@@ -421,9 +421,9 @@ void qfs_mend_over(QfsCoordinator *c, QfsMend *mend, QfsStatus status) {
     qfs_flights_dispatch(c);
 }
 
-static void mend_over(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
-  ((QfsMend *)op->internal_data)->op = NULL;
-  qfs_mend_over(c, op->internal_data, status);
+static void mend_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  ((QfsMend *)data)->op = NULL;
+  qfs_mend_over(c, data, request->status);
 }
 
 static void mend_start(QfsCoordinator *c, QfsMend *mend) {
@@ -438,9 +438,9 @@ static void mend_start(QfsCoordinator *c, QfsMend *mend) {
     return;
   }
   QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, mend->key, NULL, NULL), mend_step);
-  op->internal = mend_over;
-  op->internal_data = mend;
-  op->key = qfs_key_use(c, mend->key);
+  op->own_done = mend_over;
+  op->own_data = mend;
+  qfs_op_use_key(c, op, mend->key);
   op->extra = g_new0(Work, 1);
   op->extra_free = work_free;
   ((Work *)op->extra)->mend = mend;

@@ -49,7 +49,7 @@ static gboolean may_mend(QfsCoordinator *c) {
 /* Is every row that anybody was promised at all holders? */
 static gboolean is_at_rest(QfsCoordinator *c, const Work *work) {
   const QfsObject *object = qfs_object_find(c, work->mend->chunk.object);
-  return qfs_is_settled(c) && (object == NULL || object->flights->len == 0) && c->open_ops.length == 0;
+  return qfs_is_settled(c) && (object == NULL || object->flights->len == 0) && c->open_writes == 0;
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

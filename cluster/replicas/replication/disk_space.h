@@ -1,7 +1,7 @@
 /* disk_space.h - writes where disks fill up: disk_space.c. */
 #pragma once
 
-#include "cluster/replicas/requests/op.h"
+#include "cluster/replicas/replication/op.h"
 
 G_BEGIN_DECLS
 

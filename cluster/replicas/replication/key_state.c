@@ -70,14 +70,7 @@ gboolean qfs_key_wait_acked(QfsKey *key, QfsOp *op) {
   return FALSE;
 }
 
-void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
-  if (qfs_record_compare(record, key->acked) > 0 || BROKEN(older_version_wins_acked)) {
-    qfs_quota_acked(c, key->acked, record);
-    qfs_record_unref(key->acked);
-    key->acked = qfs_record_ref(record);
-    qfs_directory_note(c, record);
-    qfs_key_bump(c, key->hash);
-  }
+static void wake_ack_waiters(QfsCoordinator *c, QfsKey *key) {
   key->uses++; /* the waiters may end with the key's last use */
   GQueue waiters = key->ack_waiters;
   g_queue_init(&key->ack_waiters);
@@ -86,6 +79,16 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
     qfs_op_unref(c, op);
   }
   qfs_key_done(c, key);
+}
+
+void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
+  if (qfs_record_compare(record, key->acked) > 0 || BROKEN(older_version_wins_acked)) {
+    qfs_quota_acked(c, key->acked, record);
+    qfs_record_unref(key->acked);
+    key->acked = qfs_record_ref(record);
+    qfs_key_bump(c, key->hash);
+  }
+  wake_ack_waiters(c, key);
 }
 
 /* Earlier writes may be on their way still; none of them is part of a batch, which keeps its keys locked. */
@@ -104,6 +107,7 @@ void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsFlight *refused)
     qfs_record_ref(newest);
   qfs_record_unref(key->newest);
   key->newest = newest;
+  wake_ack_waiters(c, key);
 }
 
 void qfs_key_set_base(QfsKey *key, QfsRecord *record) {

@@ -28,8 +28,8 @@ static void begin(QfsCoordinator *c) {
   c->quota.is_known = TRUE;
 }
 
-gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op) {
-  const guint64 former = qfs_record_value_bytes(op->base), now = qfs_record_value_bytes(op->result);
+gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write) {
+  const guint64 former = qfs_record_value_bytes(write->base), now = qfs_record_value_bytes(write->record);
   qfs_quota_release(c, op);
   if (c->config.size_max == 0 || now <= former)
     return TRUE;
@@ -38,6 +38,7 @@ gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op) {
   if (taken > c->config.size_max || now - former > c->config.size_max - taken) {
     const guint64 lacks = qfs_quota_lacks(c), adds = MIN(now - former, LONGEST_TOLD);
     c->quota.refused = lacks != 0 ? MIN(lacks, adds) : adds;
+    qfs_op_finish(c, op, QFS_NO_SPACE);
     return FALSE;
   }
   op->reserved = now - former;

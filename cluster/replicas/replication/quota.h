@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "cluster/replicas/requests/op.h"
+#include "cluster/replicas/replication/op.h"
 
 G_BEGIN_DECLS
 
@@ -25,8 +25,8 @@ typedef struct {
 guint64 qfs_quota_used(const QfsCoordinator *c);
 /* Bytes of a write that was refused, and would be again; 0: none, or there is room for it by now. */
 guint64 qfs_quota_lacks(const QfsCoordinator *c);
-/* May op->result take the place of op->base? TRUE: what it adds is reserved, once, until the op ends or qfs_quota_release. */
-gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op);
+/* Does the write fit? FALSE: the op was answered. TRUE: what it adds is reserved, once, until the op ends or qfs_quota_release. */
+gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write);
 void qfs_quota_release(QfsCoordinator *c, QfsOp *op);
 /* `record` is acknowledged in place of `former`; either may be NULL. */
 void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord *record);

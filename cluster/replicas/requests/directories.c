@@ -136,46 +136,37 @@ static void count(GHashTable *table, guint64 number, int change) {
     g_hash_table_remove(table, by_number(number));
 }
 
-gboolean qfs_op_begin_creating(QfsCoordinator *c, QfsOp *op, const char *key) {
-  const guint64 dir = qfs_key_dir(key);
-  if (op->creating_in != 0 || dir == 0)
+gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
+  if (claims->creating_in != 0)
     return TRUE;
-  if (g_hash_table_contains(c->removing, by_number(dir)) && !BROKEN(rmdir_races)) {
-    qfs_op_park_behind_others(c, op);
+  if (g_hash_table_contains(c->removing, by_number(number)) && !BROKEN(rmdir_races))
     return FALSE;
-  }
-  count(c->creating, dir, +1);
-  op->creating_in = dir;
+  count(c->creating, number, +1);
+  claims->creating_in = number;
   return TRUE;
 }
 
-gboolean qfs_op_begin_removing(QfsCoordinator *c, QfsOp *op, guint64 number) {
-  if (op->removing == 0) {
+gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
+  if (claims->removing == 0) {
     count(c->removing, number, +1);
-    op->removing = number;
+    claims->removing = number;
   }
-  if (!g_hash_table_contains(c->creating, by_number(number)) || BROKEN(rmdir_races))
-    return TRUE;
-  qfs_op_park_behind_others(c, op);
-  return FALSE;
+  return !g_hash_table_contains(c->creating, by_number(number)) || BROKEN(rmdir_races);
 }
 
-gboolean qfs_op_begin_moving(QfsCoordinator *c, QfsOp *op) {
+gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims) {
   if (c->moving == NULL || BROKEN(directories_moved_together))
-    c->moving = op;
-  if (c->moving == op)
-    return TRUE;
-  qfs_op_park_behind_others(c, op);
-  return FALSE;
+    c->moving = claims;
+  return c->moving == claims;
 }
 
-void qfs_op_end_claims(QfsCoordinator *c, QfsOp *op) {
-  if (op->creating_in != 0)
-    count(c->creating, op->creating_in, -1);
-  if (op->removing != 0)
-    count(c->removing, op->removing, -1);
-  op->creating_in = op->removing = 0;
-  if (c->moving == op)
+void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
+  if (claims->creating_in != 0)
+    count(c->creating, claims->creating_in, -1);
+  if (claims->removing != 0)
+    count(c->removing, claims->removing, -1);
+  *claims = (QfsClaims){0};
+  if (c->moving == claims)
     c->moving = NULL;
 }
 

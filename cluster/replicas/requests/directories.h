@@ -30,11 +30,15 @@ char *qfs_key_path(const QfsCoordinator *c, const char *key);
 typedef void (*QfsPathDone)(QfsCoordinator *c, const char *path, gpointer data);
 void qfs_key_find_path(QfsCoordinator *c, const char *key, QfsPathDone done, gpointer data);
 
-/* D1. `op` makes something below the directory of `key`, or removes directory `number`, until it is released. FALSE: parked. */
-gboolean qfs_op_begin_creating(QfsCoordinator *c, QfsOp *op, const char *key);
-gboolean qfs_op_begin_removing(QfsCoordinator *c, QfsOp *op, guint64 number);
-/* D2. `op` moves directories between parents until it is released. FALSE: parked. */
-gboolean qfs_op_begin_moving(QfsCoordinator *c, QfsOp *op);
-void qfs_op_end_claims(QfsCoordinator *c, QfsOp *op);
+/* What one transaction holds, until qfs_claims_end. Zeroed: nothing. */
+typedef struct {
+  guint64 creating_in, removing; /* numbers of directories; 0: none */
+} QfsClaims;
+
+/* D1, D2. FALSE: others have to end first; ask again. */
+gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number);
+gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number);
+gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims);
+void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims);
 
 G_END_DECLS

@@ -294,10 +294,8 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboo
   qfs_op_unref(c, op);
 }
 
-static void no_step(QfsCoordinator *c, QfsOp *op) {}
-
 void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
-  QfsOp *op = qfs_op_new(c, request, no_step);
+  QfsOp *op = qfs_op_new(c, request, NULL);
   op->sent = TRUE; /* nothing to unwind */
   qfs_wake_at(c, op->deadline_us);
   list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512, FALSE, listed,

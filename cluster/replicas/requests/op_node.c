@@ -5,8 +5,6 @@
 
 enum { BEGIN, SETTLING, STOPPING, OPENING, EVICTING };
 
-static void no_step(QfsCoordinator *c, QfsOp *op) {}
-
 static void node_wait(QfsCoordinator *c, QfsOp *op) {
   g_queue_push_tail(&c->node_ops, op);
   qfs_wake_at(c, op->deadline_us);
@@ -156,7 +154,7 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
 }
 
 void qfs_op_node(QfsCoordinator *c, QfsRequest *request) {
-  QfsOp *op = qfs_op_new(c, request, no_step);
+  QfsOp *op = qfs_op_new(c, request, NULL);
   op->sent = TRUE; /* nothing to unwind */
   if (request->node < 1 || request->node > c->n_peers) {
     qfs_op_finish(c, op, QFS_INVALID);
@@ -312,28 +310,10 @@ static void sync_step(QfsCoordinator *c, QfsOp *op) {
     qfs_fetch(c, op->request->key, sync_fetched, qfs_op_ref(op));
 }
 
-void qfs_op_sync(QfsCoordinator *c, QfsRequest *request) {
+void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data) {
   QfsOp *op = qfs_op_new(c, request, sync_step);
-  qfs_wake_at(c, op->deadline_us);
-  sync_step(c, op);
-}
-
-typedef struct {
-  QfsSyncDone done;
-  gpointer data;
-} Synced;
-
-static void own_synced(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
-  g_autofree Synced *own = op->internal_data;
-  own->done(c, status, own->data);
-}
-
-void qfs_sync(QfsCoordinator *c, const char *key, QfsSyncDone done, gpointer data) {
-  QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL), sync_step);
-  Synced *own = g_new(Synced, 1);
-  *own = (Synced){done, data};
-  op->internal = own_synced;
-  op->internal_data = own;
+  op->own_done = done;
+  op->own_data = data;
   qfs_wake_at(c, op->deadline_us);
   sync_step(c, op);
 }

@@ -61,4 +61,10 @@ guint64 qfs_plan_holes(const QfsPlan *plan);
 void qfs_plan_free(QfsPlan *plan);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsPlan, qfs_plan_free)
 
+/* The `length` bytes at `offset` of a version, which lie within its size. `chunks` are the `n` rows
+ * that they touch, from the one of `offset` on; NULL is a hole. */
+GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length, QfsChunk *const *chunks, guint n);
+/* `data` as staged chunks (QfsChunk, of version 0). `offset` is a multiple of QFS_CHUNK_SIZE. */
+GPtrArray *qfs_value_split(QfsObjectId object, guint64 offset, GBytes *data);
+
 G_END_DECLS

@@ -1,4 +1,4 @@
-#include "cluster/replicas/protocol/value_layout.h"
+#include "cluster/value_layout.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -259,4 +259,60 @@ GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base) {
       memcpy(buffer + chunk->part[i].offset, bytes, n);
   }
   return g_bytes_new_take(buffer, end);
+}
+
+/* ---- whole chunks and the bytes of a value ---- */
+
+/* The bytes `from` to `to` of a value, put together in ascending order; where nothing is put there are zeros. */
+typedef struct {
+  guint8 *bytes;
+  guint64 from, to;
+  guint64 at; /* all before is done */
+} Window;
+
+static void window_zero_up_to(Window *window, guint64 end) {
+  memset(window->bytes + (window->at - window->from), 0, end - window->at);
+  window->at = end;
+}
+
+/* Bytes that begin at `at` of the value, as far as they are in the window. */
+static void window_put(Window *window, guint64 at, const guint8 *data, gsize len) {
+  guint64 start = MAX(window->at, at), end = MIN(window->to, at + len);
+  if (start >= end)
+    return;
+  window_zero_up_to(window, start);
+  memcpy(window->bytes + (start - window->from), data + (start - at), end - start);
+  window->at = end;
+}
+
+GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length, QfsChunk *const *chunks, guint n) {
+  const guint64 start = offset - offset % QFS_CHUNK_SIZE, end = offset + length;
+  if (n == 1 && chunks[0] != NULL && end <= MIN(record->tail_offset, start + g_bytes_get_size(chunks[0]->data)))
+    return g_bytes_new_from_bytes(chunks[0]->data, offset - start, length); /* without a copy */
+  Window window = {.bytes = g_malloc(MAX(length, 1)), .from = offset, .to = end, .at = offset};
+  gsize len;
+  for (guint i = 0; i < n; i++) {
+    if (chunks[i] == NULL)
+      continue;
+    const guint64 at = start + (guint64)i * QFS_CHUNK_SIZE;
+    const guint8 *bytes = g_bytes_get_data(chunks[i]->data, &len);
+    window_put(&window, at, bytes, MIN(len, record->tail_offset - at));
+  }
+  const guint8 *tail = g_bytes_get_data(record->tail, &len);
+  window_put(&window, record->tail_offset, tail, len);
+  window_zero_up_to(&window, end);
+  return g_bytes_new_take(window.bytes, length);
+}
+
+GPtrArray *qfs_value_split(QfsObjectId object, guint64 offset, GBytes *data) {
+  GPtrArray *chunks = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
+  const gsize len = g_bytes_get_size(data);
+  for (gsize done = 0; done < len; done += QFS_CHUNK_SIZE) {
+    QfsChunk *chunk = g_new0(QfsChunk, 1);
+    chunk->object = object;
+    chunk->index = (offset + done) / QFS_CHUNK_SIZE;
+    chunk->data = g_bytes_new_from_bytes(data, done, MIN(len - done, QFS_CHUNK_SIZE));
+    g_ptr_array_add(chunks, chunk);
+  }
+  return chunks;
 }

@@ -1,0 +1,75 @@
+/* create.c - CREATE: directories, symbolic links, special and empty files; what a new file has. */
+#include "cluster/files/rules.h"
+
+#include <sys/stat.h>
+
+gboolean qfs_choose_number(QfsTxn *txn, guint64 *out) {
+  *out = txn->request->key[0] == '\0' ? QFS_ROOT_NUMBER : txn->request->number;
+  return *out != 0 || txn->ops->number(txn, out);
+}
+
+QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number, guint64 timestamp) {
+  QfsRecord *record = qfs_record_new(request->key);
+  QfsAttr *attr = &record->attr;
+  record->kind = kind;
+  record->number = number;
+  record->timestamp = timestamp;
+  *attr = request->attr;
+  attr->size = 0;
+  if (kind == QFS_KIND_VALUE)
+    attr->holes = 0;
+  if (kind == QFS_KIND_VALUE && (attr->mode & S_IFMT) == 0)
+    attr->mode |= S_IFREG;
+  if (request->xattrs != NULL)
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->xattrs));
+  gint64 *const times[] = {&attr->atime_ns, &attr->btime_ns, &attr->mtime_ns, &attr->ctime_ns};
+  for (guint i = 0; i < G_N_ELEMENTS(times); i++)
+    if (*times[i] == 0)
+      *times[i] = request->now_ns;
+  return record;
+}
+
+static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
+  if (!qfs_name_read(txn, name))
+    return FALSE;
+  if (qfs_name_dangles(name))
+    return qfs_txn_refuse(txn, QFS_IO);
+  if (!qfs_record_exists(name->file))
+    return qfs_require_parent(txn, name->key, NULL);
+  qfs_txn_answer(txn, name->file, NULL);
+  return qfs_txn_refuse(txn, QFS_EXISTS);
+}
+
+/* A lost directory is made anew only for what is still in it. */
+static gboolean require_orphans(QfsTxn *txn) {
+  gboolean is_empty;
+  if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))
+    return FALSE;
+  return !is_empty || BROKEN(orphans_made_of_nothing) || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+}
+
+void qfs_rule_create(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  QfsName name;
+  if (!read_free_name(txn, &name) || ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
+    return;
+  /* F4. A directory takes the number and the floor of the last one of its name. */
+  const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
+  guint64 timestamp, number = 0;
+  if (last != NULL && request->number == 0 && !BROKEN(directory_number_forgotten))
+    number = last->number;
+  if ((number == 0 && !qfs_choose_number(txn, &number)) ||
+      !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))
+    return;
+  QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
+  if (last != NULL)
+    record->digest = last->digest;
+  if (request->data != NULL) {
+    qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
+    record->attr.size = g_bytes_get_size(request->data);
+    record->digest = qfs_digest(g_bytes_get_data(request->data, NULL), record->attr.size);
+  }
+  txn->is_durable = (request->flags & QFS_WRITE_DURABLE) != 0;
+  if (qfs_put_if_newer(txn, name.entry, record))
+    qfs_tell(txn, qfs_change_of_making(request->kind), record, NULL);
+}

@@ -1,0 +1,62 @@
+/* directories.c - what a change requires of the directories around it. */
+#include "cluster/files/rules.h"
+
+gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor) {
+  const guint64 number = qfs_key_dir(key);
+  const QfsHold hold = BROKEN(parent_not_held) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
+  const QfsRecord *parent = NULL;
+  if (number > QFS_ROOT_NUMBER) { /* the root is never removed or replaced */
+    if (!txn->ops->directory(txn, number, hold, &parent))
+      return FALSE;
+    if (parent == NULL)
+      return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  }
+  if (out_floor != NULL)
+    *out_floor = parent != NULL ? parent->digest : 0;
+  return TRUE;
+}
+
+gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {
+  gboolean is_empty;
+  if (!txn->ops->is_empty(txn, directory->number, &is_empty))
+    return FALSE;
+  return is_empty || qfs_txn_refuse(txn, QFS_NOT_EMPTY);
+}
+
+gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key) {
+  const QfsHold hold = BROKEN(ancestors_not_held) ? QFS_HOLD_NOTHING : QFS_HOLD_PARENT;
+  if (!qfs_is_directory(moved) || qfs_key_dir(key) == qfs_key_dir(moved->key))
+    return TRUE;
+  const QfsRecord *above;
+  for (guint64 at = qfs_key_dir(key); at != 0; at = qfs_key_dir(above->key)) {
+    if (at == moved->number && !BROKEN(directory_below_itself))
+      return qfs_txn_refuse(txn, QFS_INVALID);
+    if (!txn->ops->directory(txn, at, hold, &above))
+      return FALSE;
+    if (above == NULL)
+      return at == QFS_ROOT_NUMBER || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  }
+  return TRUE;
+}
+
+gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
+  const QfsRequest *request = txn->request;
+  if (request->may == NULL)
+    return TRUE;
+  g_autoptr(GPtrArray) above = g_ptr_array_new();
+  /* An entry keeps its directory. Without one, another directory could take the number. */
+  QfsHold hold = qfs_record_exists(name->entry) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
+  const QfsRecord *directory = NULL;
+  for (guint64 at = qfs_key_dir(name->key); at != 0; at = qfs_key_dir(directory->key)) {
+    if (!txn->ops->directory(txn, at, hold, &directory))
+      return FALSE;
+    if (directory == NULL)
+      break;
+    g_ptr_array_add(above, (gpointer)directory);
+    hold = QFS_HOLD_NOTHING;
+  }
+  if (directory == NULL)
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  const QfsStatus status = request->may(above, qfs_record_exists(name->file) ? name->file : NULL, request);
+  return status == QFS_OK || qfs_txn_refuse(txn, status);
+}

@@ -1,0 +1,27 @@
+/* files.c - which rule decides which request; and the shortest one, GET. */
+#include "cluster/files/rules.h"
+
+static void rule_get(QfsTxn *txn) {
+  QfsName name;
+  if (txn->request->key != NULL ? !qfs_name_read(txn, &name)
+                                : !txn->ops->numbered(txn, txn->request->number, &name.file))
+    return;
+  qfs_txn_answer(txn, name.file, NULL);
+  if (!qfs_record_exists(name.file))
+    qfs_txn_refuse(txn, QFS_NOT_FOUND);
+}
+
+void qfs_files_decide(QfsTxn *txn) {
+  static void (*const rules[])(QfsTxn *) = {
+      [QFS_REQUEST_GET] = rule_get,
+      [QFS_REQUEST_WRITE] = qfs_rule_write,
+      [QFS_REQUEST_CREATE] = qfs_rule_create,
+      [QFS_REQUEST_SETATTR] = qfs_rule_setattr,
+      [QFS_REQUEST_REMOVE] = qfs_rule_remove,
+      [QFS_REQUEST_RENAME] = qfs_rule_rename,
+      [QFS_REQUEST_LINK] = qfs_rule_link,
+  };
+  const QfsRequestType type = txn->request->type;
+  g_assert(type < G_N_ELEMENTS(rules) && rules[type] != NULL);
+  rules[type](txn);
+}

@@ -1,0 +1,128 @@
+/* links.c - names and the files that they lead to; LINK.
+ *
+ * A file with one name is the record at that name. With its second name the file moves to a key of
+ * its own, "/link/NUMBER", and each name becomes a record of kind LINK. A name and the count in its
+ * file change in one transaction (F3).
+ */
+#include "cluster/files/rules.h"
+
+#include <string.h>
+
+gboolean qfs_names_follow(QfsTxn *txn, QfsName *a, QfsName *b) {
+  QfsName *links[2];
+  guint n = 0;
+  if (qfs_record_is_link(a->entry))
+    links[n++] = a;
+  if (b != NULL && qfs_record_is_link(b->entry))
+    links[n++] = b;
+  if (n == 0)
+    return TRUE;
+  g_autofree char *first = qfs_record_link_target(links[0]->entry);
+  g_autofree char *second = n > 1 ? qfs_record_link_target(links[1]->entry) : NULL;
+  const char *const keys[] = {first, second};
+  const QfsRecord *files[2];
+  if (!txn->ops->get(txn, keys, n, files))
+    return FALSE;
+  for (guint i = 0; i < n; i++)
+    links[i]->file = files[i];
+  return TRUE;
+}
+
+gboolean qfs_name_read(QfsTxn *txn, QfsName *out) {
+  const QfsRecord *entry;
+  if (!qfs_txn_get(txn, txn->request->key, &entry))
+    return FALSE;
+  *out = (QfsName){txn->request->key, entry, entry};
+  return !qfs_record_is_link(entry) || qfs_names_follow(txn, out, NULL);
+}
+
+gboolean qfs_names_read(QfsTxn *txn, QfsName *out_from, QfsName *out_to) {
+  const char *const keys[] = {txn->request->key, txn->request->key2};
+  const QfsRecord *entries[2];
+  if (!txn->ops->get(txn, keys, 2, entries))
+    return FALSE;
+  *out_from = (QfsName){keys[0], entries[0], entries[0]};
+  *out_to = (QfsName){keys[1], entries[1], entries[1]};
+  return TRUE;
+}
+
+gboolean qfs_name_dangles(const QfsName *name) {
+  return qfs_record_is_link(name->entry) && !qfs_record_exists(name->file);
+}
+
+guint64 qfs_name_timestamp(const QfsName *name) {
+  const guint64 of_entry = name->entry != NULL ? name->entry->timestamp : 0;
+  return qfs_record_exists(name->file) ? MAX(of_entry, name->file->timestamp) : of_entry;
+}
+
+static gboolean has_other_names(const QfsName *name) {
+  return name->file != name->entry && (name->file->attr.nlink > 1 || BROKEN(link_file_stays));
+}
+
+static gboolean is_kept(const QfsTxn *txn, const QfsName *name) {
+  return txn->request->keep != NULL && !qfs_is_directory(name->file) && !BROKEN(link_not_kept);
+}
+
+gboolean qfs_name_is_outlived(const QfsTxn *txn, const QfsName *name) {
+  return qfs_record_exists(name->file) && (has_other_names(name) || is_kept(txn, name));
+}
+
+const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timestamp) {
+  const QfsRecord *file = name->file;
+  QfsRecord *next = NULL;
+  if (!qfs_record_exists(file))
+    return NULL;
+  if (has_other_names(name)) {
+    next = qfs_txn_put(txn, file, qfs_next_version(txn, file, file->key, timestamp));
+    next->attr.nlink -= !BROKEN(link_count_stays);
+    return next;
+  }
+  if (is_kept(txn, name)) {
+    next = qfs_txn_put(txn, NULL, qfs_next_version(txn, file, txn->request->keep, timestamp));
+    next->attr.nlink = 0;
+  }
+  if (file != name->entry)
+    qfs_txn_put(txn, file, qfs_tombstone(txn, file->key, timestamp));
+  return next;
+}
+
+/* ---- LINK ---- */
+
+static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
+  if (strcmp(txn->request->key, txn->request->key2) == 0)
+    return qfs_txn_refuse(txn, QFS_EXISTS);
+  if (!qfs_names_read(txn, from, to))
+    return FALSE;
+  if (!qfs_record_exists(from->entry) || qfs_key_is_nameless(from->key))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if (qfs_is_directory(from->entry))
+    return qfs_txn_refuse(txn, QFS_IS_DIRECTORY);
+  if (qfs_record_exists(to->entry))
+    return qfs_txn_refuse(txn, QFS_EXISTS);
+  if (!qfs_names_follow(txn, from, NULL))
+    return FALSE;
+  if (qfs_name_dangles(from))
+    return qfs_txn_refuse(txn, QFS_IO);
+  return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+}
+
+void qfs_rule_link(QfsTxn *txn) {
+  QfsName from, to;
+  guint64 timestamp;
+  if (!read_linkable(txn, &from, &to) || !qfs_require_parent(txn, to.key, NULL) ||
+      !qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)), &timestamp))
+    return;
+  QfsRecord *file;
+  if (qfs_key_is_in(from.file->key, QFS_LINK_DIR)) {
+    file = qfs_txn_put(txn, from.file, qfs_next_version(txn, from.file, from.file->key, timestamp));
+    file->attr.nlink++;
+  } else {
+    g_autofree char *own = g_strdup_printf(QFS_LINK_DIR "/%" G_GUINT64_FORMAT, from.file->number);
+    file = qfs_txn_put(txn, NULL, qfs_next_version(txn, from.file, own, timestamp));
+    file->attr.nlink = 2;
+    qfs_txn_put(txn, from.entry, qfs_record_new_link(from.key, file, timestamp));
+  }
+  const QfsRecord *link = qfs_txn_put(txn, to.entry, qfs_record_new_link(to.key, file, timestamp));
+  qfs_tell(txn, QFS_CHANGE_LINK, link, from.key);
+  qfs_txn_answer(txn, file, NULL);
+}

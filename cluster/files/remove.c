@@ -1,0 +1,99 @@
+/* remove.c - REMOVE: unlink(2), rmdir(2) and `quorumfs delete` write a tombstone over a name. */
+#include "cluster/files/rules.h"
+
+static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
+  const guint flags = txn->request->flags;
+  if (!qfs_record_exists(entry))
+    return !(flags & (QFS_REMOVE_MUST_EXIST | QFS_REMOVE_DIRECTORY)) || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if (!qfs_is_directory(entry))
+    return !(flags & QFS_REMOVE_DIRECTORY) || qfs_txn_refuse(txn, QFS_NOT_DIRECTORY);
+  if (flags & QFS_REMOVE_NON_DIRECTORY)
+    return qfs_txn_refuse(txn, QFS_IS_DIRECTORY);
+  return BROKEN(rmdir_full) || qfs_require_empty(txn, entry);
+}
+
+/* Of equal timestamps a tombstone wins, so a version with the last one can still be removed. */
+static gboolean choose_tombstone_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
+  const gboolean is_given = (txn->request->flags & QFS_REMOVE_TIMESTAMP) != 0;
+  *out = is_given ? txn->request->timestamp : G_MAXUINT64;
+  return is_given || stored == G_MAXUINT64 || qfs_choose_timestamp(txn, stored, out);
+}
+
+/* F4. The tombstone keeps the number and the floor of the last directory of its name. */
+static QfsRecord *tombstone_over(QfsTxn *txn, const QfsRecord *entry, guint64 timestamp) {
+  QfsRecord *tombstone = qfs_tombstone(txn, txn->request->key, timestamp);
+  if (entry != NULL && (qfs_is_directory(entry) || !qfs_record_exists(entry))) {
+    tombstone->number = entry->number;
+    tombstone->digest = entry->digest;
+  }
+  return tombstone;
+}
+
+/* The tombstone is all that changes. */
+static void remove_entry(QfsTxn *txn, const QfsName *name) {
+  const QfsRecord *entry = name->entry;
+  guint64 timestamp;
+  if (!choose_tombstone_timestamp(txn, qfs_name_timestamp(name), &timestamp))
+    return;
+  const gboolean is_repeated = entry != NULL && !qfs_record_exists(entry) && entry->timestamp == timestamp;
+  QfsRecord *tombstone = is_repeated ? qfs_record_ref(entry) : tombstone_over(txn, entry, timestamp);
+  if (qfs_put_if_newer(txn, entry, tombstone))
+    qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+}
+
+/* The file changes, too: it has a key of its own, or gets one. */
+static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
+  const guint64 stored = qfs_name_timestamp(name);
+  guint64 of_name;
+  if (!choose_tombstone_timestamp(txn, stored, &of_name))
+    return;
+  if (of_name < stored) {
+    qfs_superseded(txn, name->file, stored);
+    return;
+  }
+  guint64 of_file = of_name;
+  const gboolean is_of_clock = !(txn->request->flags & QFS_REMOVE_TIMESTAMP) && of_name > stored;
+  if (!is_of_clock && qfs_name_is_outlived(txn, name) && !qfs_choose_timestamp(txn, stored, &of_file))
+    return;
+  const QfsRecord *tombstone = qfs_txn_put(txn, name->entry, qfs_tombstone(txn, name->key, of_name));
+  const QfsRecord *left = qfs_name_drop(txn, name, of_file);
+  qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+  qfs_txn_answer(txn, left != NULL ? left : tombstone, name->file);
+}
+
+/* QFS_REMOVE_PLACE. */
+static void reserve_directory(QfsTxn *txn, const QfsRecord *entry) {
+  guint64 number = entry != NULL ? entry->number : 0;
+  if (qfs_record_exists(entry) || (number != 0 && BROKEN(place_not_renewed))) {
+    qfs_txn_answer(txn, entry, NULL);
+    return;
+  }
+  if (number == 0 && !qfs_choose_number(txn, &number))
+    return;
+  /* It deletes nothing new, and is collected no sooner than what is deleted below it now. */
+  QfsRecord *tombstone = tombstone_over(txn, entry, entry != NULL ? entry->timestamp : 1);
+  tombstone->number = number;
+  if (entry != NULL)
+    tombstone->attr.ctime_ns = MAX(tombstone->attr.ctime_ns, entry->attr.ctime_ns + 1);
+  qfs_txn_answer(txn, qfs_txn_put(txn, entry, tombstone), entry);
+}
+
+void qfs_rule_remove(QfsTxn *txn) {
+  const guint flags = txn->request->flags;
+  QfsName name;
+  if (!qfs_name_read(txn, &name))
+    return;
+  if (flags & QFS_REMOVE_PLACE) {
+    reserve_directory(txn, name.entry);
+    return;
+  }
+  const QfsRecord *stored = qfs_name_dangles(&name) ? name.entry : name.file;
+  if (!qfs_require_permission(txn, &name) || !require_removable(txn, name.entry) ||
+      ((flags & QFS_REMOVE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, stored)))
+    return;
+  txn->is_durable = (flags & QFS_REMOVE_DURABLE) != 0;
+  if (stored != name.entry || qfs_name_is_outlived(txn, &name))
+    remove_name_of_file(txn, &name);
+  else
+    remove_entry(txn, &name);
+}

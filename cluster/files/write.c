@@ -1,0 +1,232 @@
+/* write.c - WRITE and SETATTR: the next version of a file's bytes or attributes. */
+#include "cluster/files/rules.h"
+
+#include <sys/stat.h>
+
+static gboolean read_file(QfsTxn *txn, QfsName *name) {
+  if (!qfs_name_read(txn, name))
+    return FALSE;
+  if (BROKEN(link_written_over))
+    name->file = name->entry;
+  return !qfs_name_dangles(name) || qfs_txn_refuse(txn, QFS_IO);
+}
+
+static gboolean require_value(QfsTxn *txn, const QfsRecord *file) {
+  return file->kind == QFS_KIND_VALUE || qfs_txn_refuse(txn, qfs_is_directory(file) ? QFS_IS_DIRECTORY : QFS_INVALID);
+}
+
+/* Ends the request without a change, and shows the requester what is there. */
+static gboolean leave_as_it_is(QfsTxn *txn, const QfsRecord *file, QfsStatus status) {
+  qfs_txn_answer(txn, file, NULL);
+  return qfs_txn_refuse(txn, status);
+}
+
+static void touch(QfsRecord *record, const QfsRequest *request, gboolean data_changed) {
+  if (request->now_ns == 0)
+    return;
+  /* A promised write comes late: the file may have been changed since its time. */
+  const gboolean is_late = (request->flags & QFS_WRITE_PROMISED) != 0;
+  record->attr.ctime_ns = is_late ? MAX(record->attr.ctime_ns, request->now_ns) : request->now_ns;
+  if (data_changed)
+    record->attr.mtime_ns = request->now_ns;
+}
+
+/* Gives `record` the layout of `plan`, which is taken over. */
+static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsPlan *plan) {
+  txn->plan = plan;
+  record->attr.size = plan->size;
+  record->attr.holes = plan->chunks->len == 0 ? qfs_plan_holes(plan) : 0;
+  record->tail_offset = plan->tail_offset;
+  qfs_set_bytes(&record->tail, g_bytes_ref(plan->tail));
+  if (plan->drops_object || !plan->needs_object) {
+    record->object = (QfsObjectId){0, 0};
+    qfs_set_bytes(&record->spans, qfs_bytes_none());
+  }
+  if (plan->needs_object && (qfs_object_is_none(record->object) || plan->chunks->len > 0))
+    txn->ops->name_chunks(txn, record, base);
+}
+
+static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsChangeKind event) {
+  txn->is_durable = (txn->request->flags & QFS_WRITE_DURABLE) != 0;
+  if (qfs_put_if_newer(txn, name->file, record) && event != QFS_CHANGE_NONE)
+    qfs_tell(txn, event, record, name->file != name->entry ? name->key : NULL);
+}
+
+/* ---- WRITE ---- */
+
+static gboolean keeps_size(const QfsRequest *request) {
+  return request->data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) && !BROKEN(size_not_kept);
+}
+
+static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
+  static const guint not_in_place =
+      QFS_WRITE_REPLACE | QFS_WRITE_APPEND | QFS_WRITE_CREATE | QFS_WRITE_STAGED | QFS_WRITE_TIMESTAMP;
+  const QfsRequest *request = txn->request;
+  const guint flags = request->flags;
+  const gboolean in_place = (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW | QFS_WRITE_KEEP_SIZE)) != 0;
+  if ((in_place && (flags & not_in_place)) || ((flags & QFS_WRITE_TIMESTAMP) && !(flags & QFS_WRITE_REPLACE)))
+    return qfs_txn_refuse(txn, QFS_INVALID);
+  const guint64 len = request->data != NULL ? g_bytes_get_size(request->data) : in_place ? request->length : 0;
+  if (request->offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - request->offset ||
+      ((flags & QFS_WRITE_ZERO) && !qfs_plan_may_cut(base, request->offset, request->offset + len)))
+    return qfs_txn_refuse(txn, QFS_TOO_BIG);
+  return TRUE;
+}
+
+static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const gboolean exists = qfs_record_exists(base);
+  if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !BROKEN(exclusive_ignored))
+    return leave_as_it_is(txn, base, QFS_EXISTS);
+  if (!exists && !(request->flags & QFS_WRITE_CREATE))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if ((exists && !require_value(txn, base)) ||
+      ((request->flags & QFS_WRITE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, base)) || !require_limits(txn, base))
+    return FALSE;
+  if (keeps_size(request) && request->offset >= base->attr.size)
+    return leave_as_it_is(txn, base, QFS_OK);
+  return TRUE;
+}
+
+/* F4. A value of a time when another directory had the parent's name stays deleted. */
+static gboolean require_place(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  guint64 floor;
+  if (!qfs_require_parent(txn, request->key, &floor))
+    return FALSE;
+  if ((request->flags & QFS_WRITE_TIMESTAMP) && floor != 0 && request->timestamp <= floor && !BROKEN(moved_away_forgotten))
+    return qfs_superseded(txn, NULL, floor);
+  return TRUE;
+}
+
+/* The next version, still with the bytes of `base`. NULL: the rule is to return. */
+static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const gboolean is_new = !qfs_record_exists(base);
+  guint64 number = 0, timestamp = request->timestamp;
+  if (is_new && (!require_place(txn) || !qfs_choose_number(txn, &number)))
+    return NULL;
+  if (!(request->flags & QFS_WRITE_TIMESTAMP) && !qfs_choose_timestamp(txn, base != NULL ? base->timestamp : 0, &timestamp))
+    return NULL;
+  if (is_new) {
+    QfsRecord *record = qfs_new_file(request, QFS_KIND_VALUE, number, timestamp);
+    if (request->data != NULL && g_bytes_get_size(request->data) > 0)
+      touch(record, request, TRUE); /* open(2) created it some time before */
+    return record;
+  }
+  QfsRecord *record = qfs_record_copy(base);
+  record->timestamp = timestamp;
+  touch(record, request, TRUE);
+  if (!(request->flags & QFS_WRITE_KEEP_SETID))
+    record->attr.mode &= ~(guint32)(S_ISUID | ((record->attr.mode & S_IXGRP) ? S_ISGID : 0));
+  return record;
+}
+
+static void write_staged(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  record->object = txn->request->object;
+  record->attr.size = record->tail_offset = txn->request->staged_size;
+  record->attr.holes = 0;
+  record->digest = txn->request->staged_digest;
+  qfs_set_bytes(&record->tail, qfs_bytes_none());
+  txn->ops->name_chunks(txn, record, base);
+}
+
+/* Zeros, or a hole at the end. */
+static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  const guint64 offset = txn->request->offset, length = txn->request->length;
+  const guint flags = txn->request->flags;
+  lay_out(txn, record, base,
+          flags & QFS_WRITE_ZERO ? qfs_plan_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
+                                 : qfs_plan_truncate(base, MAX(offset + length, base->attr.size)));
+  const guint64 chain[] = {base->digest, offset, length, flags & QFS_WRITE_ZERO};
+  record->digest = qfs_digest(chain, sizeof chain);
+}
+
+static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const gboolean replace = (request->flags & QFS_WRITE_REPLACE) || !qfs_record_exists(base);
+  gsize len = request->data != NULL ? g_bytes_get_size(request->data) : 0;
+  if (keeps_size(request))
+    len = MIN(len, base->attr.size - request->offset);
+  g_autoptr(GBytes) data = len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
+  if (request->flags & QFS_WRITE_APPEND)
+    txn->offset = replace ? 0 : base->attr.size;
+  lay_out(txn, record, base, qfs_plan_write(base, replace, txn->offset, data));
+  const guint64 digest = qfs_digest(g_bytes_get_data(data, NULL), len);
+  const guint64 chain[] = {replace ? 0 : base->digest, txn->offset, digest};
+  record->digest = replace && txn->offset == 0 ? digest : qfs_digest(chain, sizeof chain);
+}
+
+void qfs_rule_write(QfsTxn *txn) {
+  const guint flags = txn->request->flags;
+  QfsName name;
+  if (!read_file(txn, &name) || !qfs_require_permission(txn, &name) || (flags & QFS_WRITE_ASK) ||
+      !require_writable(txn, name.file))
+    return;
+  QfsRecord *record = begin_version(txn, name.file);
+  if (record == NULL)
+    return;
+  if (flags & QFS_WRITE_STAGED)
+    write_staged(txn, record, name.file);
+  else if (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW))
+    write_hole(txn, record, name.file);
+  else
+    write_bytes(txn, record, name.file);
+  txn->is_promised = (flags & QFS_WRITE_PROMISED) != 0;
+  put_file(txn, &name, record, QFS_CHANGE_PUT);
+}
+
+/* ---- SETATTR ---- */
+
+static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const guint64 size = request->attr.size;
+  if (!qfs_record_exists(base))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if (request->number != 0 && request->number != base->number && !BROKEN(another_file_changed))
+    return leave_as_it_is(txn, base, QFS_STALE);
+  if (qfs_is_note_of_reading(request) && base->attr.atime_ns >= request->attr.atime_ns)
+    return leave_as_it_is(txn, base, QFS_OK);
+  if (!(request->mask & QFS_ATTR_SIZE))
+    return TRUE;
+  if (!require_value(txn, base))
+    return FALSE;
+  if (size > QFS_VALUE_MAX || (size > 0 && !qfs_plan_may_cut(base, size, G_MAXUINT64)))
+    return qfs_txn_refuse(txn, QFS_TOO_BIG);
+  return TRUE;
+}
+
+void qfs_rule_setattr(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  QfsName name;
+  if (!read_file(txn, &name) || !require_settable(txn, name.file))
+    return;
+  const QfsRecord *base = name.file;
+  const gboolean is_note = qfs_is_note_of_reading(request);
+  const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
+  const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
+  /* Of equal timestamps the later atime wins; but times before 1970 sort above later ones. */
+  const gboolean keeps_timestamp = is_note && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
+  guint64 timestamp = base->timestamp;
+  if (!keeps_timestamp && !qfs_choose_timestamp(txn, base->timestamp, &timestamp))
+    return;
+
+  QfsRecord *record = qfs_record_copy(base);
+  record->timestamp = timestamp;
+  if (resizes) {
+    lay_out(txn, record, base, qfs_plan_truncate(base, request->attr.size));
+    const guint64 chain[] = {base->digest, request->attr.size};
+    record->digest = qfs_digest(chain, sizeof chain);
+  }
+  QfsChangeKind event = QFS_CHANGE_NONE;
+  if (!is_note && !is_implied) {
+    touch(record, request, resizes);
+    event = resizes ? QFS_CHANGE_PUT : QFS_CHANGE_ATTR;
+  }
+  qfs_attr_change(&record->attr, request->mask, &request->attr);
+  if (is_implied)
+    record->attr.ctime_ns = MAX(record->attr.ctime_ns, base->attr.ctime_ns);
+  if ((request->mask & QFS_ATTR_XATTRS) && request->data != NULL)
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->data));
+  put_file(txn, &name, record, event);
+}

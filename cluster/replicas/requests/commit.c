@@ -1,0 +1,153 @@
+/* commit.c - one record goes to its holders; and what follows when writes are acknowledged. */
+#include "cluster/replicas/requests/transaction.h"
+#include "storage/broken.h"
+
+void qfs_commit_answer(QfsTransaction *t) {
+  if (t->op->request != NULL)
+    qfs_txn_fill_in(&t->txn, t->op->request);
+  qfs_op_finish(t->c, t->op, t->txn.status);
+}
+
+static void tell_watchers(const QfsTransaction *t) {
+  const QfsCoordinatorConfig *config = &t->c->config;
+  if (BROKEN(tell_no_renames) && t->txn.n_writes > 1 && t->op->request != NULL)
+    return;
+  for (guint i = 0; config->changed != NULL && i < t->txn.n_events; i++)
+    config->changed(&t->txn.events[i], config->changed_data);
+}
+
+QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
+  QfsCoordinator *c = t->c;
+  const guint64 seq = qfs_next_seq(c);
+  QfsMessage *message = qfs_message_new(type, 0);
+  message->durable = (t->txn.is_durable || c->config.sync) && !BROKEN(durable_not_asked);
+  message->records = qfs_records_new();
+  for (guint i = 0; i < t->txn.n_writes; i++) {
+    QfsKey *key = qfs_transaction_key(t, i);
+    QfsRecord *record = t->txn.writes[i].record;
+    g_assert(qfs_record_compare(record, key->newest) > 0); /* C2 */
+    record->seq = seq;
+    qfs_record_unref(key->newest);
+    key->newest = qfs_record_ref(record);
+    qfs_key_bump(c, key->hash);
+    g_ptr_array_add(message->records, qfs_record_ref(record));
+    if (BROKEN(clock_dragged))
+      c->clock.last = c->clock.ceiling = MAX(c->clock.ceiling, record->timestamp);
+  }
+  t->op->sent = TRUE;
+  if (BROKEN(tell_before_quorum))
+    tell_watchers(t);
+  return message;
+}
+
+void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
+  QfsCoordinator *c = t->c;
+  const QfsTxn *txn = &t->txn;
+  /* Not sooner: a write that is refused must not cost the old value its chunks. */
+  for (guint i = 0; i < txn->n_writes; i++)
+    if (qfs_txn_drops_object(txn, i))
+      qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, txn->writes[i].base->object, NULL);
+  if (BROKEN(garbage_early))
+    qfs_garbage_collect(c);
+  qfs_quota_release(c, t->op);
+  /* Before the ops that wait for these keys are answered. */
+  if (!BROKEN(tell_before_quorum))
+    tell_watchers(t);
+  for (guint i = 0; i < txn->n_writes; i++) {
+    qfs_directory_note(c, txn->writes[i].record);
+    qfs_key_acked(c, qfs_transaction_key(t, i), txn->writes[i].record);
+    qfs_mends_look_again(c, txn->writes[i].record->key);
+  }
+  qfs_commit_answer(t);
+  qfs_op_release(c, t->op);
+}
+
+/* ---- one record ---- */
+
+/* Does it replace a longer value, or an empty one, and bring no attributes either? */
+static gboolean frees_space(const QfsTxnWrite *write) {
+  const QfsRecord *base = write->base, *record = write->record;
+  return qfs_record_exists(base) && (record->attr.size == 0 || record->attr.size < base->attr.size) &&
+         g_bytes_get_size(record->xattrs) <= g_bytes_get_size(base->xattrs);
+}
+
+gboolean qfs_commit_has_space(QfsTransaction *t) {
+  const QfsTxnWrite *write = &t->txn.writes[0];
+  if (!qfs_quota_admits(t->c, t->op, write))
+    return FALSE;
+  return !qfs_record_exists(write->record) || frees_space(write) || t->txn.is_promised ||
+         qfs_room_for(t->c, t->op, qfs_transaction_key(t, 0)->hash, g_bytes_get_size(write->record->tail));
+}
+
+static void record_on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  QfsTransaction *t = ((QfsOp *)data)->extra;
+  if (t->chunks.rows != NULL)
+    qfs_chunks_retire(t);
+  qfs_commit_acknowledged(t, flight->seq);
+}
+
+static void record_complete(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  QfsTransaction *t = ((QfsOp *)data)->extra;
+  qfs_chunks_close(t);
+  qfs_object_unstage(c, t->txn.record->object);
+  qfs_op_unref(c, t->op);
+}
+
+/* Every disk that it could have gone to is full. A later write that builds on it may still show it. */
+static void record_refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  QfsOp *op = data;
+  const QfsTransaction *t = op->extra;
+  QfsKey *key = qfs_transaction_key(t, 0);
+  const gboolean is_last = key->newest == t->txn.writes[0].record;
+  const gboolean is_built_on = !is_last || (key->planner != NULL && key->planner->sent);
+  if (is_last)
+    qfs_key_take_back(c, key, flight);
+  qfs_op_finish(c, op, is_built_on ? QFS_UNKNOWN : QFS_NO_SPACE);
+  qfs_op_release(c, op);
+  qfs_op_unref(c, op);
+}
+
+void qfs_commit_record(QfsTransaction *t) {
+  QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_APPLY);
+  /* A record whose chunks are stored is not taken back: it takes the reserve, or waits for space. */
+  const gboolean has_chunks = t->chunks.rows != NULL;
+  message->is_overdue = has_chunks || t->txn.is_promised;
+  message->makes_room = !has_chunks && frees_space(&t->txn.writes[0]);
+  qfs_flight_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op), record_on_quorum,
+                   record_complete, has_chunks ? NULL : record_refused);
+  qfs_op_unlock_keys(t->c, t->op);
+}
+
+/* ---- a version that stays ---- */
+
+static void confirmed(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  qfs_commit_answer(((QfsOp *)data)->extra);
+}
+
+static void confirmed_everywhere(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  qfs_op_unref(c, data);
+}
+
+/* A holder may have been lost since the version was acknowledged. Then the version is sent again. */
+void qfs_commit_confirm(QfsTransaction *t) {
+  QfsCoordinator *c = t->c;
+  const QfsRecord *stored = t->txn.record;
+  const guint64 hash = qfs_key_hash(stored->key);
+  if (qfs_set_size(qfs_readable(c, hash) & qfs_holders(c, hash)) >= qfs_write_quorum(qfs_replicas(c)) &&
+      (!t->txn.is_durable || stored->seq <= c->settled)) {
+    qfs_commit_answer(t);
+    return;
+  }
+  QfsRecord *record = qfs_record_copy(stored);
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  message->durable = t->txn.is_durable || c->config.sync;
+  message->first_seq = record->seq;
+  record->seq = qfs_next_seq(c);
+  message->records = qfs_records_new();
+  g_ptr_array_add(message->records, record);
+  qfs_record_unref(t->txn.record);
+  t->txn.record = qfs_record_ref(record);
+  t->op->sent = TRUE;
+  qfs_flight_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere, NULL);
+  qfs_op_release(c, t->op);
+}

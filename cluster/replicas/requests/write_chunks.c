@@ -1,0 +1,203 @@
+/* write_chunks.c - the chunks of a long value go to their holders before its record does.
+ *
+ *   read the chunks that are overwritten in part -> send all -> on a quorum: commit the record
+ *
+ * The record is the commit point: a chunk is nobody's until a record has its number among its spans.
+ */
+#include "cluster/replicas/requests/transaction.h"
+#include "storage/broken.h"
+
+#define CHUNKS_PER_MESSAGE 16
+
+void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsCoordinator *c = t->c;
+  const guint64 number = t->chunks.number = qfs_next_write(c);
+  g_autoptr(GBytes) former = g_steal_pointer(&record->spans);
+  const guint64 newest = qfs_spans_newest(former);
+  if (txn->plan == NULL) { /* staged chunks have the number 0 */
+    record->spans = qfs_spans_new(0, number);
+  } else if (qfs_object_is_none(record->object) || newest >= number) {
+    if (newest >= number) /* no store gives such numbers: somebody wrote to the nodes' files */
+      qfs_plan_relayout(txn->plan, base);
+    record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->next_object};
+    record->spans = qfs_spans_new(0, number);
+  } else {
+    /* Between the base's newest rows and these there may be rows of an unfinished write. */
+    g_autoptr(GBytes) merged = qfs_spans_merge(former, BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->reclaimed);
+    const gboolean has_no_gap = BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
+    record->spans = has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
+    qfs_reclaim_note_spans(c, record->spans);
+  }
+}
+
+static QfsChunk *chunk_new(const QfsTransaction *t, guint64 index) {
+  QfsChunk *chunk = g_new(QfsChunk, 1);
+  *chunk = (QfsChunk){.object = t->txn.writes[0].record->object, .index = index, .version = t->chunks.number};
+  return chunk;
+}
+
+void qfs_chunks_retire(QfsTransaction *t) {
+  const QfsTxnWrite *write = &t->txn.writes[0];
+  const GArray *planned = t->txn.plan->chunks;
+  if (write->base == NULL || !qfs_object_equal(write->base->object, write->record->object))
+    return;
+  g_autoptr(GPtrArray) newer = qfs_chunks_new();
+  for (guint i = 0; i < planned->len; i++)
+    if (g_array_index(planned, QfsPlanChunk, i).had_base)
+      g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
+  if (newer->len > 0)
+    qfs_garbage_add(t->c, write->record->seq, QFS_DISCARD_OLDER, write->record->object, g_steal_pointer(&newer));
+}
+
+void qfs_chunks_close(QfsTransaction *t) {
+  if (t->chunks.rows != NULL && t->op->sent)
+    t->c->open_writes--;
+  g_clear_pointer(&t->chunks.rows, g_ptr_array_unref);
+}
+
+/* ---- sending ---- */
+
+/* Some chunks found no space anywhere. No record will have the others. */
+static void give_up(QfsTransaction *t) {
+  const GPtrArray *rows = t->chunks.rows;
+  const QfsObjectId object = t->txn.writes[0].record->object;
+  for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
+    GPtrArray *part = qfs_chunks_new();
+    for (guint i = from; i < MIN(rows->len, from + CHUNKS_PER_MESSAGE); i++)
+      g_ptr_array_add(part, g_memdup2(rows->pdata[i], sizeof(QfsChunk)));
+    qfs_garbage_add(t->c, ((const QfsChunk *)rows->pdata[from])->seq, QFS_DISCARD_VERSION, object, part);
+  }
+  qfs_object_give_up(t->c, object, t->chunks.number);
+  qfs_op_finish(t->c, t->op, QFS_NO_SPACE);
+  qfs_op_release(t->c, t->op);
+}
+
+static void commit_in_stable_view(QfsCoordinator *c, QfsOp *op) {
+  if (c->view_stable)
+    qfs_commit_record(op->extra);
+  else
+    qfs_op_park(c, op);
+}
+
+static void message_ended(QfsCoordinator *c, QfsOp *op) {
+  QfsTransaction *t = op->extra;
+  if (--t->chunks.unanswered == 0) {
+    if (t->chunks.is_refused)
+      give_up(t);
+    else
+      commit_in_stable_view(c, op);
+  }
+  qfs_op_unref(c, op);
+}
+
+static void message_on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  qfs_op_goes_on(c, data);
+  message_ended(c, data);
+}
+
+static void message_refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+  QfsTransaction *t = ((QfsOp *)data)->extra;
+  t->chunks.is_refused = TRUE;
+  message_ended(c, data);
+}
+
+static void send_chunks(QfsTransaction *t) {
+  const QfsRecord *record = t->txn.writes[0].record;
+  const gboolean durable = t->c->config.sync || t->txn.is_durable || qfs_record_is_away(record);
+  GPtrArray *rows = t->chunks.rows;
+  t->op->sent = TRUE;
+  t->op->step = commit_in_stable_view;
+  t->c->open_writes++;
+  t->chunks.unanswered = (rows->len + CHUNKS_PER_MESSAGE - 1) / CHUNKS_PER_MESSAGE;
+  for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
+    const guint end = MIN(rows->len, from + CHUNKS_PER_MESSAGE);
+    GPtrArray *part = qfs_chunks_new();
+    for (guint i = from; i < end; i++)
+      g_ptr_array_add(part, rows->pdata[i]);
+    qfs_object_send_chunks(t->c, record->object, part, durable, qfs_op_ref(t->op), message_on_quorum, message_refused);
+    for (guint i = from; i < end; i++) { /* the message has the rows; give_up needs their names */
+      rows->pdata[i] = g_memdup2(rows->pdata[i], sizeof(QfsChunk));
+      ((QfsChunk *)rows->pdata[i])->data = NULL;
+    }
+  }
+}
+
+/* FALSE: parked or answered. */
+static gboolean has_space(QfsTransaction *t) {
+  const GPtrArray *rows = t->chunks.rows;
+  gsize payload = 0;
+  for (guint i = 0; i < MIN(rows->len, CHUNKS_PER_MESSAGE); i++)
+    payload += g_bytes_get_size(((const QfsChunk *)rows->pdata[i])->data);
+  return qfs_quota_admits(t->c, t->op, &t->txn.writes[0]) &&
+         qfs_room_for(t->c, t->op, t->txn.writes[0].record->object.placement, payload);
+}
+
+/* ---- making ---- */
+
+static void make_chunks(QfsCoordinator *c, QfsOp *op);
+
+static const QfsPlanChunk *next_planned(const QfsTransaction *t) {
+  return &g_array_index(t->txn.plan->chunks, QfsPlanChunk, t->chunks.rows->len);
+}
+
+static void add_chunk(QfsTransaction *t, GBytes *base) {
+  const QfsPlanChunk *planned = next_planned(t);
+  QfsChunk *chunk = chunk_new(t, planned->index);
+  chunk->data = qfs_plan_chunk_data(planned, base);
+  qfs_plan_count(t->txn.plan, planned, base, chunk->data);
+  g_ptr_array_add(t->chunks.rows, chunk);
+  t->op->tries = 0;
+}
+
+static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsTransaction *t = op->extra;
+  if (read->status == QFS_OK) {
+    qfs_op_goes_on(c, op);
+    add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
+  } else if (!next_planned(t)->need_base) { /* only its length was wanted */
+    add_chunk(t, NULL);
+  } else if (!op->dead) {
+    qfs_op_may_read_again(c, op, t->txn.writes[0].base->object, read);
+  }
+  make_chunks(c, op);
+  qfs_op_unref(c, op);
+}
+
+static void make_chunks(QfsCoordinator *c, QfsOp *op) {
+  QfsTransaction *t = op->extra;
+  const QfsPlan *plan = t->txn.plan;
+  QfsRecord *base = t->txn.writes[0].base;
+  if (qfs_op_is_dead(c, op))
+    return;
+  if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(append_at_old_end)) {
+    qfs_chunks_close(t); /* full disks refused the base meanwhile */
+    qfs_transaction_run(c, op);
+    return;
+  }
+  while (t->chunks.rows->len < plan->chunks->len) {
+    const QfsPlanChunk *planned = next_planned(t);
+    const QfsNodeSet nodes = qfs_plan_wants_row(plan, planned)
+                                 ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) & ~qfs_peers_mute(c)
+                                 : 0;
+    if (nodes != 0) {
+      qfs_chunks_read(c, base, planned->index, 1, nodes, op->bad_at, base_read, qfs_op_ref(op));
+      return;
+    }
+    if (planned->need_base) {
+      qfs_op_park(c, op);
+      return;
+    }
+    add_chunk(t, NULL);
+  }
+  t->txn.writes[0].record->attr.holes = qfs_plan_holes(plan);
+  if (qfs_op_may_write(c, op) && has_space(t))
+    send_chunks(t);
+}
+
+void qfs_chunks_write(QfsTransaction *t) {
+  t->chunks.rows = qfs_chunks_new();
+  t->op->step = make_chunks;
+  make_chunks(t->c, t->op);
+}
