@@ -15,6 +15,7 @@ cluster_sources = files(
   'files/write.c',
   'replicas/coordinator.c',
   'replicas/coordinator_status.c',
+  'replicas/listeners.c',
   'replicas/waiters.c',
   'replicas/gc/chunk_gc.c',
   'replicas/gc/tombstone_gc.c',

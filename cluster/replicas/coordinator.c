@@ -40,16 +40,16 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   c->n_peers = config->nodes;
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     c->peer[i].index = i;
-  c->rpcs = g_hash_table_new(g_int64_hash, g_int64_equal);
+  c->rpc.by_cookie = g_hash_table_new(g_int64_hash, g_int64_equal);
   c->keys = g_hash_table_new(g_str_hash, g_str_equal);
   qfs_recent_init(c);
   qfs_directories_init(c);
-  c->intents = g_ptr_array_new();
-  c->intents_of = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
-  c->objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
-  c->given_up = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
-  c->staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
-  c->next_object = env->random(env);
+  c->writes.intents = g_ptr_array_new();
+  c->writes.intents_of = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+  c->chunks.objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
+  c->chunks.given_up = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
+  c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
+  c->chunks.next_object = env->random(env);
   return c;
 }
 
@@ -80,20 +80,20 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   }
   /* What is still linked together (ops, flights, callbacks) dies with the process: it is owed to
    * nodes that will not answer any more. Only the containers are freed here. */
-  g_hash_table_unref(c->rpcs);
+  g_hash_table_unref(c->rpc.by_cookie);
   g_hash_table_unref(c->keys);
   qfs_recent_clear(c);
   qfs_directories_clear(c);
-  g_hash_table_unref(c->objects);
-  g_ptr_array_unref(c->intents);
-  g_hash_table_unref(c->intents_of);
-  g_hash_table_unref(c->given_up);
-  g_hash_table_unref(c->staged);
+  g_hash_table_unref(c->chunks.objects);
+  g_ptr_array_unref(c->writes.intents);
+  g_hash_table_unref(c->writes.intents_of);
+  g_hash_table_unref(c->chunks.given_up);
+  g_hash_table_unref(c->chunks.staged);
   qfs_reads_clear(c);
   qfs_mends_clear(c);
   qfs_scrub_clear(c);
-  qfs_waiters_clear(&c->mend_waiters);
-  qfs_waiters_clear(&c->held_up);
+  qfs_waiters_clear(&c->repair.waiters);
+  qfs_waiters_clear(&c->liveness.held_up);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     g_free(c->peer[i].reason);
     g_free(c->peer[i].aside);
@@ -118,16 +118,16 @@ void qfs_after_event(QfsCoordinator *c) {
       qfs_flights_dispatch(c);
     }
   }
-  if (c->purge != NULL || c->purge_forced || c->purge_again)
+  if (c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again)
     qfs_purge_consider(c);
   qfs_mends_consider(c);
   if (c->scrub != NULL || c->scrub_state.forced)
     qfs_scrub_consider(c);
-  if (c->reclaim != NULL || c->reclaim_wanted || c->reclaim_proving)
+  if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
     qfs_reclaim_consider(c);
   if (!g_queue_is_empty(&c->stalled))
     qfs_ops_resume(c);
-  if (!g_queue_is_empty(&c->held_up))
+  if (!g_queue_is_empty(&c->liveness.held_up))
     qfs_held_up_look(c);
   if (!g_queue_is_empty(&c->node_ops))
     qfs_op_node_poll(c);
@@ -364,17 +364,14 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   qfs_catchup_stop(c, peer);
   c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
   peer->state = state;
-  c->proposal_sent &= ~QFS_NODE_BIT(peer->index); /* what was sent went to a life that ended */
+  c->proposal.sent &= ~QFS_NODE_BIT(peer->index); /* what was sent went to a life that ended */
   if (state == PEER_SUSPECT) {
     guint doublings = MIN(MAX(peer->suspicions, 1) - 1, SUSPECT_DOUBLINGS_MAX);
     peer->retry_at_us = c->env->now_us(c->env) + ((gint64)SUSPECT_RETRY_US << doublings);
     qfs_wake_at(c, peer->retry_at_us);
   }
   qfs_rpc_drop_peer(c, peer);
-  qfs_reads_peer_lost(c, peer);
-  qfs_flights_forget_peer(c, peer, TRUE);
-  qfs_rest_forget_peer(c, peer->index);
-  qfs_recovery_peer_changed(c, peer);
+  QFS_ANNOUNCE(node_lost, c, peer);
   c->view_dirty = TRUE;
 }
 
@@ -412,7 +409,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
   case QFS_OK:
     return TRUE;
   case QFS_STALE: /* it promised a newer epoch: propose one above that, unless ours is above it by now */
-    if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.epoch)) {
+    if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.view.epoch)) {
       c->epoch_seen = MAX(c->epoch_seen, reply->epoch);
       c->view_stale = TRUE;
       c->view_dirty = TRUE;
@@ -463,8 +460,8 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
     return FALSE;
   if (!qfs_is_at_rest(c) && qfs_may_rest(c) && c->quorum && !c->blocked)
     return FALSE;
-  return c->settled_told >= c->settled && !c->settling && !qfs_garbage_waits(c) &&
-         c->purge == NULL && !c->purge_again && (c->closing || !qfs_reclaim_is_due(c)) &&
+  return c->settle.told >= c->settled && !c->settle.is_running && !qfs_garbage_waits(c) &&
+         c->tombstone_gc.run == NULL && !c->tombstone_gc.again && (c->closing || !qfs_reclaim_is_due(c)) &&
          qfs_peers_in(c, PEER_JOINING) == 0 &&
          (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
          (c->closing || (!qfs_mover_is_due(c) && !qfs_tidy_is_due(c) && qfs_resize_is_over(c)));

@@ -1,19 +1,4 @@
-/* coordinator_private.h - the coordinator itself, and all its parts; for its files only.
- *
- *   coordinator.c  life, events, peers
- *   peer.h     what is known of a node, requests to it           coordinator.c, rpc.c, liveness.c
- *   replicated_write.h   replicated writes on their way                    replicated_write.c, prerequisites.c, deferred_copies.c, missed.c
- *   key_state.h     the order of changes to a key, its newest record  key_state.c, record_cache.c, read_record.c
- *   hedged_reads.h    direct reads, avoiding slow nodes                 hedged_reads.c, read_chunks.c
- *   waiters.h  what goes on once something has changed           waiters.c
- *   op.h       requests that are being served                    op*.c, atomic_batch.c, hard_links.c, moved_chunks.c
- *   quota.h    how much the values take, and may take            quota.c
- *   directories.h  directories by their numbers                  directories.c
- *   chunked_values.h  chunks, garbage, orphans                          chunked_values.c, chunk_gc.c
- *   view.h     epochs, the in-sync set, settling                 view.c, partial_starts.c, settle.c, rest.c
- *   start.h    start of the store, return of a node              recovery*.c, degraded_start.c, catchup.c
- *   rebalance.h     another N, K or set of nodes; tombstones          rebalance.c, resize.c, remove_strays.c, evict.c, tombstone_gc.c
- *   repair.h     bad rows, differences between holders             mend*.c, scrub*.c
+/* coordinator_private.h - the state of the coordinator, room by room; for cluster/replicas only.
  *
  * Everything here runs under the environment's one-event-at-a-time rule; nothing blocks.
  */
@@ -21,6 +6,7 @@
 
 #include "cluster/replicas/protocol/hybrid_clock.h"
 #include "cluster/replicas/coordinator.h"
+#include "cluster/replicas/listeners.h"
 #include "cluster/replicas/requests/directories.h"
 #include "cluster/replicas/replication/replicated_write.h"
 #include "cluster/replicas/replication/key_state.h"
@@ -47,155 +33,214 @@ void qfs_after_event(QfsCoordinator *c);
 struct QfsCoordinator {
   QfsEnv *env;
   QfsCoordinatorConfig config;
-  guint n_peers;                  /* node processes; N is the view's */
-  QfsPeer peer[QFS_NODES_MAX + 1]; /* from 1 */
   char *failure;
   gboolean serving, closing;
+  gint64 wake_us; /* the environment ticks then; 0: it was not asked to */
+  QfsEngineCounters stat;
 
-  /* views */
-  QfsView view;                   /* durable at a majority */
+  /* ---- membership/ ---- */
+
+  guint n_peers; /* node processes; the view says how many belong to the store */
+  QfsPeer peer[QFS_NODES_MAX + 1]; /* from 1 */
+  guint64 next_incarnation;
+  gboolean joiner_lost; /* writes that waited only for a lost node may be complete */
+  QfsNodeSet full;       /* had no space for a mark or a removal since the last settling */
+  QfsNodeSet stays_full; /* of these, the nodes that the others could not do without */
+  QfsNodeSet losses_told; /* evicted nodes that config.lost was told of */
+
+  QfsView view; /* durable at a majority */
   gboolean view_known;
-  gboolean view_proven;           /* ... which this coordinator has seen; else a start chose it */
-  gboolean view_stable;           /* no proposal under way */
-  gboolean view_wants_untidy;     /* the next one is not to call the nodes tidy */
-  guint64 base_epoch;             /* of the view that brought its B, N and K */
-  guint64 set_after;              /* operations above this were sent under its S, N and K */
-  gboolean quorum;                /* a majority of the nodes answers and S may be changed at will */
-  QfsView proposal;
-  QfsNodeSet proposal_promised, proposal_acked, proposal_sent;
-  QfsNodeSet proposal_believed;   /* whose replicas take its epoch as their generation when they promise */
-  guint64 proposal_id;
-  guint64 proposal_ceiling, proposal_numbers;
-  gboolean view_stale;            /* nodes may have promised an epoch newer than the view's */
-  guint64 first_epoch;            /* least epoch of this coordinator's life */
-  guint64 epoch_seen;             /* greatest epoch ever seen or proposed */
-  gboolean view_dirty;            /* peers changed: qfs_after_event looks again */
-  gboolean held_waits;            /* records that are to be copied wait for what must come first */
-  gboolean joiner_lost;           /* so are flights that waited only for it: they may be complete */
-  QfsNodeSet full;                /* had no room for a mark, or to remove something, since the latest round of settling */
-  QfsNodeSet stays_full;          /* of these: whom the others could not do without, when everything was settled last */
-  QfsNodeSet seen;                /* nodes whose operations past the settled mark have been taken in */
-  gboolean recover_again;         /* keys were opened by command: what was kept meanwhile is to be judged */
-  QfsNodeSet losses_told;         /* evicted nodes, of which config.lost was told */
-  QfsNodeSet waits_told;          /* these were waited for, and the log says so */
-  gboolean blocked;               /* some keys may have newer versions at nodes not seen */
-  gboolean phase_known;           /* the sets since S was last equal to B are all in `phase` */
-  guint n_phase;
-  guint64 phase_found_after;      /* what its first set was given by a start has numbers above this */
-  struct {
-    QfsViewSet set;
-    guint64 after;                /* operations above this were sent under it or a later one */
-  } phase[QFS_VIEW_SETS_MAX];
+  gboolean view_proven; /* this coordinator saw that majority; else a start chose the view */
+  gboolean view_stable; /* no proposal is under way */
+  gboolean view_stale;  /* nodes may have promised a newer epoch */
+  gboolean view_dirty;  /* peers changed: qfs_after_event looks again */
+  gboolean quorum;      /* a majority answers, and the in-sync set may be changed at will */
+  gint64 view_changed_us; /* when the in-sync set changed last */
+  guint64 base_epoch;   /* of the view that brought the base set and the layout */
+  guint64 set_after;    /* later operations were sent under the present holders */
+  guint64 first_epoch;  /* of this coordinator's life */
+  guint64 epoch_seen;   /* the greatest that was ever seen or proposed */
 
-  /* sequence */
+  struct {
+    QfsView view;
+    guint64 id, ceiling, numbers;
+    QfsNodeSet sent, promised, acked;
+    QfsNodeSet believed; /* their replicas take its epoch as their generation */
+  } proposal;
+
+  /* The in-sync sets since the last one that was equal to the base set. */
+  struct {
+    gboolean is_known;   /* all of them are here */
+    guint64 found_after; /* what a start gave the first one has greater numbers */
+    guint n_sets;
+    struct {
+      QfsViewSet set;
+      guint64 after; /* later operations were sent under this set or a later one */
+    } sets[QFS_VIEW_SETS_MAX];
+  } phase;
+
+  struct {
+    GHashTable *by_cookie; /* QfsRpc */
+    guint64 next_cookie;
+    gint64 ping_at_us, repeat_at_us;
+  } rpc;
+
+  struct {
+    gint64 beat_at_us;
+    gint64 looked_us;        /* when deadlines were last looked after */
+    GQueue held_up;          /* qfs_wait_while_held_up */
+    gint64 held_up_until_us; /* these look again then */
+  } liveness;
+
+  /* ---- replication/ ---- */
+
   guint64 counter;
-  guint64 last_seq;                 /* of the flight being made: qfs_next_seq */
-  guint64 n_issued, n_issued_at_settle, n_settled;
+  guint64 last_seq; /* qfs_next_seq */
+  guint64 settled;  /* operations up to this one are durable on all holders */
   QfsClock clock;
+  guint64 next_number, number_ceiling; /* of files: the last one given; the greatest allowed */
   gboolean raising_ceiling;
 
-  /* in flight */
-  GQueue flights;                 /* QfsFlight by seq */
-  GPtrArray *intents;             /* those of them that are intents */
-  GHashTable *intents_of;         /* key -> GPtrArray of QfsFlight: intents that are not settled and say something of it */
-  gint64 full_retry_us;           /* flights wait for space: ask again then; 0: none */
-  gboolean has_obsolete;          /* some flight under way or retained is */
-  GQueue retained;                /* complete but not settled: sent again if their holders change */
-  gsize flight_bytes;             /* payload of all of them */
-  GHashTable *rpcs;               /* cookie -> QfsRpc */
-  gint64 ping_at_us, repeat_at_us, beat_at_us;
-  gint64 looked_us;               /* deadlines were looked after then: liveness.c */
-  guint64 next_cookie;
-  guint64 next_incarnation;
-  GQueue ops;                     /* QfsOp by deadline */
-  guint open_writes;              /* that sent chunks, and whose record is not at all holders */
-  GQueue stalled;                 /* QfsOp waiting for a view or the clock */
-  GQueue held_up;                 /* waiters.h: qfs_wait_while_held_up */
-  gint64 held_up_until_us;        /* ... which look again then */
-  GHashTable *keys;               /* key -> QfsKey */
+  GQueue ops;       /* QfsOp by deadline */
+  GQueue stalled;   /* QfsOp that are parked */
+  GHashTable *keys; /* key -> QfsKey */
   guint64 key_counters[QFS_KEY_COUNTERS];
-  GHashTable *recent;             /* key -> its newest version: record_cache.c */
-  GQueue recent_order;
-  gsize recent_bytes;
-  /* Of directories, by number: directories.h */
-  GHashTable *places;             /* -> key, as far as it is known */
-  GHashTable *creating, *removing; /* -> how many make something there, remove it */
-  const QfsClaims *moving;                 /* D2; NULL: none */
-  guint64 next_number, number_ceiling; /* the last one that was given; the greatest that may be: settle.c */
-  GHashTable *objects;            /* QfsObjectId* -> QfsObject */
-  GQueue garbage;                 /* QfsGarbage by seq */
-  GHashTable *given_up;           /* QfsObjectId -> number of a write that was given up (guint64 *) */
-  GHashTable *staged;             /* set of QfsObjectId */
-  guint64 extend_above;           /* spans that end up to here are not extended: qfs_writes_uncertain */
-  guint64 next_object;
   QfsQuota quota;
-  GQueue node_ops;                /* QfsOp of QFS_REQUEST_NODE and SYNC that wait for settling */
 
-  /* direct reads */
-  GQueue asks;                    /* QfsAsk by id */
-  guint64 next_ask;
-  guint64 reads_started, reads_ticked; /* now, and at the last tick */
+  struct {
+    GQueue under_way;       /* QfsFlight by seq */
+    GQueue retained;        /* complete but not settled: sent again if their holders change */
+    gsize bytes;            /* the payload of both */
+    GPtrArray *intents;     /* those under way that are intents */
+    GHashTable *intents_of; /* key -> GPtrArray of the unsettled intents that name it */
+    gint64 full_retry_us;   /* full nodes are asked again then; 0: none is full */
+    gboolean has_obsolete;
+    gboolean has_deferred;  /* copies wait for their prerequisites */
+  } writes;
+  guint intents_leaving; /* unanswered requests to remove an intent */
 
-  /* settling */
-  guint64 settled;                /* mark: durable on all holders */
-  guint64 settled_told;           /* value that every in-sync node has been told */
-  guint64 settled_before;         /* value when the view in force was proposed */
-  gboolean settling;
-  guint64 settle_mark, settle_told_next;
-  QfsNodeSet settle_waiting;
-  gint64 settle_at_us;            /* 0: nothing to settle */
-  guint64 settle_id;              /* of the round that began last */
-  guint64 settle_done;            /* of the round that ended well last */
+  struct {
+    GHashTable *by_key;
+    GQueue order;
+    gsize bytes;
+  } record_cache;
 
-  /* rest: rest.c */
-  gboolean awake;                 /* something has begun after `rested` */
-  guint64 woken, rested;          /* the greatest that are known: replica.h */
-  guint64 rested_told;            /* value that every in-sync node has been told */
-  guint64 settle_rested;          /* what this round of settling tells */
-  QfsNodeSet woken_at, woken_synced; /* awake: these nodes have `woken`, and have it on stable storage */
-  gboolean wakes_durably;         /* awake: nodes are asked for the latter */
+  struct {
+    GHashTable *objects;  /* QfsObjectId -> QfsObject */
+    GHashTable *given_up; /* QfsObjectId -> the number of a write that was given up */
+    GHashTable *staged;   /* set of QfsObjectId */
+    GQueue garbage;       /* by seq */
+    guint64 extend_above; /* spans that end up to here are not extended */
+    guint64 next_object;
+    guint open_writes;    /* have sent chunks, and their record is not at all holders */
+  } chunks;
+
+  struct {
+    GQueue asks; /* QfsAsk by id */
+    guint64 next_ask;
+    guint64 started, ticked; /* how many were begun: by now, and by the last tick */
+  } reads;
+
+  struct {
+    gint64 at_us;        /* the next round; 0: nothing is to be settled */
+    guint64 id, done;    /* of the round that began last, and that ended well last */
+    guint64 told;        /* c->settled as every in-sync node has been told it */
+    guint64 at_proposal; /* c->settled when the view was proposed */
+    guint64 n_issued, n_settled; /* writes */
+    /* The present round. */
+    gboolean is_running;
+    guint64 mark, told_next, rested, n_issued_at_start;
+    QfsNodeSet waiting;
+  } settle;
+
+  struct {
+    gboolean awake;         /* something has begun after `rested` */
+    guint64 woken, rested;  /* the greatest that are known: replica.h */
+    guint64 rested_told;    /* as every in-sync node has been told it */
+    QfsNodeSet woken_at;    /* these nodes have `woken` */
+    QfsNodeSet woken_synced; /* these have it on stable storage */
+    gboolean wakes_durably; /* nodes are asked for the latter */
+  } rest;
+
+  /* ---- requests/ ---- */
+
+  GQueue node_ops; /* QfsOp of QFS_REQUEST_NODE that wait */
+
+  struct {
+    GHashTable *places;              /* number -> key, as far as it is known */
+    GHashTable *creating, *removing; /* number -> how many claim that */
+    const QfsClaims *moving;         /* D2; NULL: none */
+  } directories;
+
+  /* ---- gc/ ---- */
+
+  struct {
+    QfsPurge *run;
+    gint64 at_us;         /* the next run by schedule */
+    gboolean again;       /* a run is to begin in the new epoch that it asked for */
+    gboolean wants_epoch; /* that epoch is not there yet */
+    gboolean forced;      /* by command, whatever the age */
+    guint64 forced_seq;   /* the command waits until this operation is settled */
+    guint64 removed;      /* since the last run that came to its end */
+    guint64 last_removed;
+    gint64 last_ms;       /* wall clock; 0: no run has ended yet */
+  } tombstone_gc;
+
+  struct {
+    QfsReclaim *run;
+    gboolean wanted;
+    gboolean forced;   /* by command, which waits for its end */
+    guint64 seq;       /* the next run waits until this operation is settled */
+    gint64 at_us;      /* and begins no sooner */
+    guint64 runs;      /* that passed nothing over */
+    guint64 last_removed;
+    guint64 proven;    /* rows of writes below this number all belong to records */
+    gboolean proving;  /* a run has ended */
+    guint64 proof;     /* becomes `proven` when all nodes know `proof_seq` as settled */
+    guint64 proof_seq;
+  } chunk_gc;
+
+  /* ---- rebalance/ ---- */
+
+  struct {
+    QfsMover *run;
+    gint64 at_us; /* after a failure the next run begins no sooner */
+  } rebalance;
+
+  struct {
+    QfsTidy *run;
+    guint64 done_epoch;     /* in which a run came to its end */
+    guint64 removing_epoch; /* in which rows were last removed */
+    gboolean are_expected;  /* the next view is to say that nodes may have strays */
+  } strays;
+
+  struct {
+    guint nodes, replicas; /* wanted; 0: as they are */
+    gboolean told;
+  } resize;
+
+  /* ---- repair/ ---- */
+
+  struct {
+    GQueue queue;      /* QfsMend in the order in which they were found */
+    guint running;
+    GQueue lost;       /* QfsMend without a good copy: looked at again, one by one */
+    gint64 lost_at_us; /* the next of these then */
+    GQueue waiters;    /* resumed when a repair has ended */
+  } repair;
+
+  QfsScrub *scrub;            /* the run under way */
+  QfsScrubRange *scrub_range; /* the rows that it compares */
+  QfsScrubState scrub_state;
+
+  /* ---- recovery/ ---- */
 
   QfsRecovery *recovery;
-  QfsMover *mover;
-  gint64 move_at_us;              /* one was stopped by a failure: the next not before */
-  QfsTidy *tidy;
-  guint64 tidied_epoch;           /* view in which a run came to its end */
-  guint want_nodes, want_replicas; /* 0: as they are */
-  gboolean resize_told;
-  guint intents_leaving;          /* nodes asked to remove an intent, not yet answered */
-  QfsPurge *purge;                /* the run under way */
-  gint64 purge_at_us;             /* the next one by schedule */
-  gboolean purge_again;           /* a run is to begin in the new epoch that it asked for */
-  guint64 tidying_epoch;          /* in which rows were last removed from nodes that do not own them */
-  gboolean purge_wants_epoch;     /* ... which is not there yet */
-  gboolean purge_forced;          /* by command, whatever the age, once operations up to */
-  guint64 purge_forced_seq;       /* ... this one are settled */
-  guint64 purge_removed;          /* since the last run that came to its end: runs begin again */
-  guint64 purge_last_removed;
-  gint64 purge_last_ms;           /* wall clock; 0: no run ended yet */
-  GQueue mends;                   /* QfsMend in the order in which they were found */
-  guint mends_running;
-  GQueue lost;                    /* QfsMend of which there was no good copy: they are looked at again, one by one */
-  gint64 lost_at_us;              /* ... the next one then */
-  QfsScrub *scrub;                /* the run under way */
-  QfsScrubRange *scrub_range;     /* ... and the rows that it compares */
-  QfsScrubState scrub_state;
-  GQueue mend_waiters;            /* resumed when some key was mended, or could not be */
-  QfsReclaim *reclaim;            /* the run under way */
-  gboolean reclaim_wanted;
-  gboolean reclaim_forced;        /* by command, which waits for its end */
-  guint64 reclaim_last_removed;
-  guint64 reclaim_runs;           /* that passed nothing over */
-  guint64 reclaim_seq;            /* ... once operations up to this one are settled */
-  gint64 reclaim_at_us;           /* ... not before */
-  gboolean reclaim_proving;       /* a run has ended, and its proof waits until operations up to */
-  guint64 reclaim_proof_seq;      /* ... this one are settled and all nodes know it */
-  guint64 reclaim_proof;          /* ... to become the next: */
-  guint64 reclaimed;              /* rows of writes below this number are all some record's */
-  gint64 view_changed_us;         /* when S changed last */
-  gint64 wake_us;                 /* wish that the environment knows of; 0: none */
-  QfsEngineCounters stat;
-  guint64 restored_records, restored_chunks; /* copied to nodes that are rebuilt because of damage */
+  QfsNodeSet seen;        /* their operations past the settled mark have been taken in */
+  gboolean blocked;       /* some keys may have newer versions at nodes not seen */
+  gboolean recover_again; /* a command opened keys: what was kept meanwhile is to be judged */
+  QfsNodeSet waits_told;  /* the log says that these are waited for */
+  guint64 restored_records, restored_chunks; /* copied to nodes that were damaged */
 };
 
 G_END_DECLS

@@ -96,8 +96,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->nodes_in_force = qfs_coordinator_nodes(c);
   out->placed = c->view.base;
   out->resizing = qfs_resize_is_wanted(c);
-  out->wanted_nodes = out->resizing ? c->want_nodes : out->nodes_in_force;
-  out->wanted_replicas = out->resizing ? c->want_replicas : out->replicas;
+  out->wanted_nodes = out->resizing ? c->resize.nodes : out->nodes_in_force;
+  out->wanted_replicas = out->resizing ? c->resize.replicas : out->replicas;
   out->resize_progress = out->resizing ? qfs_resize_progress(c) : 0;
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
@@ -108,15 +108,15 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->value_bytes = qfs_quota_used(c);
   out->size_max = c->config.size_max;
   out->size_lacks = qfs_quota_lacks(c);
-  out->unsettled = c->n_issued - MIN(c->n_settled, c->n_issued);
-  if (out->unsettled == 0 && c->n_issued > 0 && !qfs_is_at_rest(c) && qfs_may_rest(c))
+  out->unsettled = c->settle.n_issued - MIN(c->settle.n_settled, c->settle.n_issued);
+  if (out->unsettled == 0 && c->settle.n_issued > 0 && !qfs_is_at_rest(c) && qfs_may_rest(c))
     out->unsettled = 1; /* the last one, until the nodes know that it is */
-  out->purge_running = c->purge != NULL || c->purge_forced || c->purge_again || c->reclaim_forced;
-  out->reclaim_last_removed = c->reclaim_last_removed;
-  out->reclaim_runs = c->reclaim_runs;
+  out->purge_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again || c->chunk_gc.forced;
+  out->reclaim_last_removed = c->chunk_gc.last_removed;
+  out->reclaim_runs = c->chunk_gc.runs;
   out->purge_waits_for = qfs_purge_reason(c);
-  out->purge_last_ms = c->purge_last_ms;
-  out->purge_last_removed = c->purge_last_removed;
+  out->purge_last_ms = c->tombstone_gc.last_ms;
+  out->purge_last_removed = c->tombstone_gc.last_removed;
   const QfsScrubState *scrub = &c->scrub_state;
   out->scrub_running = c->scrub != NULL || scrub->forced || scrub->resumes;
   out->scrub_wanted = scrub->forced;

@@ -48,10 +48,10 @@ struct QfsReclaim {
 static void reclaim_step(QfsCoordinator *c);
 
 void qfs_reclaim_stop(QfsCoordinator *c) {
-  QfsReclaim *r = c->reclaim;
+  QfsReclaim *r = c->chunk_gc.run;
   if (r == NULL)
     return;
-  c->reclaim = NULL;
+  c->chunk_gc.run = NULL;
   g_clear_pointer(&r->rows, g_ptr_array_unref);
   g_clear_pointer(&r->records, g_ptr_array_unref);
   g_clear_pointer(&r->garbage, g_ptr_array_unref);
@@ -62,35 +62,33 @@ void qfs_reclaim_stop(QfsCoordinator *c) {
 /* ---- when ---- */
 
 void qfs_reclaim_want(QfsCoordinator *c) {
-  c->reclaim_wanted = TRUE;
-  c->reclaim_seq = 0;
+  c->chunk_gc.wanted = TRUE;
+  c->chunk_gc.seq = 0;
 }
 
 /* A number of nothing: when the settled mark has passed it, it has passed all rows that are there now. Those of
  * earlier lives may be numbered above everything that this one did. */
 static guint64 move_mark(QfsCoordinator *c) {
   guint64 seq = qfs_next_seq(c);
-  c->n_issued++;
+  c->settle.n_issued++;
   qfs_settle_dirty(c);
   return seq;
 }
 
 static gboolean may_run(const QfsCoordinator *c) {
-  return qfs_purge_may_run(c) && c->purge == NULL && !c->purge_again;
+  return qfs_purge_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
 }
 
 gboolean qfs_reclaim_is_due(const QfsCoordinator *c) {
-  return c->reclaim != NULL || (c->reclaim_wanted && qfs_purge_may_run(c));
+  return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_purge_may_run(c));
 }
 
 /* ---- requests ---- */
 
-static QfsReclaim *current(QfsCoordinator *c, gpointer data) {
-  g_autofree guint64 *id = data;
-  return c->reclaim != NULL && c->reclaim->id == *id ? c->reclaim : NULL;
+static QfsReclaim *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->chunk_gc.run != NULL && c->chunk_gc.run->id == id ? c->chunk_gc.run : NULL;
 }
-
-static gpointer ticket(const QfsReclaim *r) { return g_memdup2(&r->id, sizeof r->id); }
 
 static void interrupt(QfsCoordinator *c) {
   qfs_reclaim_stop(c);
@@ -98,10 +96,10 @@ static void interrupt(QfsCoordinator *c) {
 }
 
 /* FALSE: the run has ended; a later one begins anew. */
-static gboolean usable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->reclaim->id;
+static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->chunk_gc.run->id;
   gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  if (c->reclaim == NULL || c->reclaim->id != id)
+  if (c->chunk_gc.run == NULL || c->chunk_gc.run->id != id)
     return FALSE;
   if (!ok)
     interrupt(c);
@@ -123,8 +121,8 @@ static void note_message(QfsReclaim *r, const QfsMessage *message) {
 }
 
 void qfs_reclaim_note_flight(QfsCoordinator *c, const QfsMessage *message) {
-  if (c->reclaim != NULL)
-    note_message(c->reclaim, message);
+  if (c->chunk_gc.run != NULL)
+    note_message(c->chunk_gc.run, message);
 }
 
 static gboolean is_busy(QfsCoordinator *c, QfsReclaim *r, QfsObjectId id) {
@@ -185,8 +183,8 @@ static void page_done(QfsCoordinator *c, QfsReclaim *r) {
 }
 
 static void discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsReclaim *r = current(c, data);
-  if (r != NULL && usable(c, peer, reply))
+  QfsReclaim *r = chunk_gc_of_ticket(c, data);
+  if (r != NULL && chunk_gc_accepts(c, peer, reply))
     page_done(c, r);
 }
 
@@ -202,7 +200,7 @@ static void sweep_page(QfsCoordinator *c, QfsReclaim *r) {
     return;
   }
   r->garbage = g_steal_pointer(&garbage);
-  r->after_round = c->settle_id;
+  r->after_round = c->settle.id;
   qfs_settle_now(c);
 }
 
@@ -213,12 +211,12 @@ static void discard_page(QfsCoordinator *c, QfsReclaim *r) {
   message->of_epoch = TRUE;
   message->discard = QFS_DISCARD_VERSION;
   message->chunks = g_steal_pointer(&r->garbage);
-  qfs_rpc_send(c, &c->peer[r->node], message, discarded, ticket(r));
+  qfs_rpc_send(c, &c->peer[r->node], message, discarded, qfs_ticket_new(r->id));
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsReclaim *r = current(c, data);
-  if (r == NULL || !usable(c, peer, reply))
+  QfsReclaim *r = chunk_gc_of_ticket(c, data);
+  if (r == NULL || !chunk_gc_accepts(c, peer, reply))
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++)
     g_ptr_array_add(r->records, qfs_record_ref(reply->records->pdata[i]));
@@ -236,7 +234,7 @@ static void ask_for_records(QfsCoordinator *c, QfsReclaim *r) {
     name->object = row->object;
     g_ptr_array_add(objects, name);
   }
-  for (GList *link = c->flights.head; link != NULL; link = link->next)
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     note_message(r, ((const QfsFlight *)link->data)->message);
   r->records = qfs_records_new();
   const QfsNodeSet asked =
@@ -247,13 +245,13 @@ static void ask_for_records(QfsCoordinator *c, QfsReclaim *r) {
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, i);
     message->chunks = g_ptr_array_ref(objects);
-    qfs_rpc_send(c, &c->peer[i], message, records_found, ticket(r));
+    qfs_rpc_send(c, &c->peer[i], message, records_found, qfs_ticket_new(r->id));
   }
 }
 
 static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsReclaim *r = current(c, data);
-  if (r == NULL || !usable(c, peer, reply))
+  QfsReclaim *r = chunk_gc_of_ticket(c, data);
+  if (r == NULL || !chunk_gc_accepts(c, peer, reply))
     return;
   /* Which row of a group is read depends on the whole group: one that may go on is left for the next page. */
   guint n = reply->chunks != NULL ? qfs_chunks_whole_groups(reply->chunks, reply->more) : 0;
@@ -276,23 +274,23 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 static void reclaim_end(QfsCoordinator *c, QfsReclaim *r) {
   if (r->removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " chunks that no value has were reclaimed", r->removed);
-  c->reclaim_last_removed = r->removed;
-  if (!c->reclaim_wanted) /* not asked for again meanwhile */
-    c->reclaim_forced = FALSE;
+  c->chunk_gc.last_removed = r->removed;
+  if (!c->chunk_gc.wanted) /* not asked for again meanwhile */
+    c->chunk_gc.forced = FALSE;
   if (r->whole) {
-    c->reclaim_proving = TRUE;
-    c->reclaim_proof = QFS_SEQ(r->epoch, 0);
-    c->reclaim_proof_seq = move_mark(c);
+    c->chunk_gc.proving = TRUE;
+    c->chunk_gc.proof = QFS_SEQ(r->epoch, 0);
+    c->chunk_gc.proof_seq = move_mark(c);
   } else {
     qfs_reclaim_want(c);
-    c->reclaim_at_us = c->env->now_us(c->env) + RETRY_US;
-    qfs_wake_at(c, c->reclaim_at_us);
+    c->chunk_gc.at_us = c->env->now_us(c->env) + RETRY_US;
+    qfs_wake_at(c, c->chunk_gc.at_us);
   }
   qfs_reclaim_stop(c);
 }
 
 static void reclaim_step(QfsCoordinator *c) {
-  QfsReclaim *r = c->reclaim;
+  QfsReclaim *r = c->chunk_gc.run;
   if (r->epoch != c->view.epoch || !qfs_purge_may_run(c)) {
     interrupt(c);
     return;
@@ -313,28 +311,28 @@ static void reclaim_step(QfsCoordinator *c) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, g_memdup2(&r->at, sizeof r->at));
   }
-  qfs_rpc_send(c, &c->peer[r->node], message, listed, ticket(r));
+  qfs_rpc_send(c, &c->peer[r->node], message, listed, qfs_ticket_new(r->id));
 }
 
 static void reclaim_start(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
-  c->reclaim_wanted = FALSE;
+  c->chunk_gc.wanted = FALSE;
   QfsReclaim *r = g_new0(QfsReclaim, 1);
   r->id = ++ids;
   r->epoch = c->view.epoch;
   r->whole = TRUE;
   r->nodes = c->view.in_sync;
-  for (GList *link = c->flights.head; link != NULL; link = link->next)
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     if (((const QfsFlight *)link->data)->message->chunks != NULL)
       r->whole = FALSE; /* it may bring rows of a write that was given up to nodes that were swept */
   r->busy = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
-  c->reclaim = r;
+  c->chunk_gc.run = r;
   reclaim_step(c);
 }
 
 /* Each life adds a span to a value that is overwritten in it: with none that looks, a record would grow for ever. */
 void qfs_reclaim_note_spans(QfsCoordinator *c, GBytes *spans) {
-  if (qfs_spans_count(spans) <= SPANS_MANY || c->reclaim != NULL || c->reclaim_wanted || c->reclaim_proving)
+  if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
     return;
   g_autoptr(GBytes) fewer = qfs_spans_merge(spans, QFS_SEQ(c->view.epoch, 0));
   if (qfs_spans_count(fewer) < qfs_spans_count(spans)) /* else they are all of this epoch */
@@ -342,31 +340,31 @@ void qfs_reclaim_note_spans(QfsCoordinator *c, GBytes *spans) {
 }
 
 void qfs_reclaim_unprove(QfsCoordinator *c) {
-  c->reclaimed = 0;
-  c->reclaim_proving = FALSE;
-  if (c->reclaim != NULL)
-    c->reclaim->whole = FALSE;
+  c->chunk_gc.proven = 0;
+  c->chunk_gc.proving = FALSE;
+  if (c->chunk_gc.run != NULL)
+    c->chunk_gc.run->whole = FALSE;
 }
 
 void qfs_reclaim_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
-  if (c->reclaim != NULL && (c->reclaim->epoch != c->view.epoch || !c->view_stable || c->closing))
+  if (c->chunk_gc.run != NULL && (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     interrupt(c);
-  if (c->reclaim_proving && c->settled_told >= c->reclaim_proof_seq) {
-    c->reclaim_proving = FALSE;
-    c->reclaimed = MAX(c->reclaimed, c->reclaim_proof);
-    c->reclaim_runs++;
+  if (c->chunk_gc.proving && c->settle.told >= c->chunk_gc.proof_seq) {
+    c->chunk_gc.proving = FALSE;
+    c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
+    c->chunk_gc.runs++;
   }
-  if (c->reclaim != NULL && c->reclaim->garbage != NULL && c->settle_done > c->reclaim->after_round)
-    discard_page(c, c->reclaim);
-  if (c->reclaim != NULL || !c->reclaim_wanted || !may_run(c))
+  if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL && c->settle.done > c->chunk_gc.run->after_round)
+    discard_page(c, c->chunk_gc.run);
+  if (c->chunk_gc.run != NULL || !c->chunk_gc.wanted || !may_run(c))
     return;
-  if (c->reclaim_seq == 0)
-    c->reclaim_seq = move_mark(c);
-  if (c->settled_told < c->reclaim_seq)
+  if (c->chunk_gc.seq == 0)
+    c->chunk_gc.seq = move_mark(c);
+  if (c->settle.told < c->chunk_gc.seq)
     return;
-  if (now_us < c->reclaim_at_us || BROKEN(reclaimed_by_nobody))
-    qfs_wake_at(c, c->reclaim_at_us);
+  if (now_us < c->chunk_gc.at_us || BROKEN(reclaimed_by_nobody))
+    qfs_wake_at(c, c->chunk_gc.at_us);
   else
     reclaim_start(c);
 }

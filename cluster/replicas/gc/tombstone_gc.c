@@ -2,7 +2,7 @@
  *
  * A run takes place only while every node is in sync and nothing moves (qfs_purge_reason): whoever is away may
  * hold an older version, and would bring it back. Not so who was evicted: it is wiped before it returns. It looks at tombstones that all holders have on stable
- * storage and all nodes know to be so (c->settled_told): a file that was copied before the delete then shows a
+ * storage and all nodes know to be so (c->settle.told): a file that was copied before the delete then shows a
  * smaller mark and is rebuilt, never merged. Per batch, at every node: (1) what earlier operations wrote of
  * these keys goes, durably: leftovers of a time as stand-in; (2) the tombstones go. If (2) does not reach
  * every node nothing is lost: a tombstone that stayed gives way to whatever comes later (node.c), and the next
@@ -38,10 +38,10 @@ struct QfsPurge {
 static void purge_step(QfsCoordinator *c);
 
 void qfs_purge_stop(QfsCoordinator *c) {
-  QfsPurge *p = c->purge;
+  QfsPurge *p = c->tombstone_gc.run;
   if (p == NULL)
     return;
-  c->purge = NULL;
+  c->tombstone_gc.run = NULL;
   g_free(p->at_key);
   g_clear_pointer(&p->batch, g_ptr_array_unref);
   g_free(p);
@@ -66,7 +66,7 @@ static Wait waits_for(const QfsCoordinator *c) {
     return WAIT_NODE;
   if (!c->view_stable || !c->quorum || c->blocked)
     return WAIT_QUORUM;
-  if (c->view.base != c->view.in_sync || c->mover != NULL || qfs_resize_is_wanted(c) ||
+  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
       qfs_tidy_is_due(c) || c->view.former_nodes != 0 ||
       (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_leavers_went)))
     return WAIT_MOVE; /* nodes above N have rows until they are removed */
@@ -110,18 +110,16 @@ static gboolean anything_to_do(const QfsCoordinator *c) {
 
 /* ---- requests ---- */
 
-static QfsPurge *current(QfsCoordinator *c, gpointer data) {
-  g_autofree guint64 *id = data;
-  return c->purge != NULL && c->purge->id == *id ? c->purge : NULL;
+static QfsPurge *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
 }
 
-static gpointer ticket(const QfsPurge *p) { return g_memdup2(&p->id, sizeof p->id); }
-
 /* FALSE: the run has ended; a later one begins anew. */
-static gboolean usable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->purge->id;
+static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->tombstone_gc.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
-    return c->purge != NULL && c->purge->id == id;
+    return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
   qfs_purge_stop(c);
   return FALSE;
 }
@@ -130,23 +128,23 @@ static void to_all(QfsCoordinator *c, QfsPurge *p, QfsMessage *message, QfsRpcDo
   p->waiting = qfs_set_size(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(c->view.in_sync, i))
-      qfs_rpc_send(c, &c->peer[i], qfs_message_copy(message, i), done, ticket(p));
+      qfs_rpc_send(c, &c->peer[i], qfs_message_copy(message, i), done, qfs_ticket_new(p->id));
   qfs_message_free(message);
 }
 
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsPurge *p = current(c, data);
-  if (p == NULL || !usable(c, peer, reply) || --p->waiting > 0)
+  QfsPurge *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
-  c->purge_removed += p->batch->len;
+  c->tombstone_gc.removed += p->batch->len;
   c->stat.tombstones_collected += p->batch->len;
   g_clear_pointer(&p->batch, g_ptr_array_unref);
   purge_step(c);
 }
 
 static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsPurge *p = current(c, data);
-  if (p == NULL || !usable(c, peer, reply) || --p->waiting > 0)
+  QfsPurge *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
   message->of_epoch = TRUE;
@@ -157,8 +155,8 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 }
 
 static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsPurge *p = current(c, data);
-  if (p == NULL || !usable(c, peer, reply))
+  QfsPurge *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply))
     return;
   guint n = reply->records != NULL ? reply->records->len : 0;
   p->batch = qfs_records_new();
@@ -176,7 +174,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     p->at_key = g_strdup(tombstone->key);
     if (BROKEN(purge_before_settled) || BROKEN(purge_in_same_epoch) ? FALSE
         : BROKEN(purge_after_repeats) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
-                                      : tombstone->seq > c->settled_before) {
+                                      : tombstone->seq > c->settle.at_proposal) {
       p->met_younger = TRUE;
       continue;
     }
@@ -203,24 +201,24 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 
 static void purge_end(QfsCoordinator *c, QfsPurge *p) {
   if (p->met_younger) {
-    c->purge_again = TRUE;
-    c->purge_wants_epoch = TRUE;
+    c->tombstone_gc.again = TRUE;
+    c->tombstone_gc.wants_epoch = TRUE;
     c->view_dirty = TRUE;
     qfs_purge_stop(c);
     return;
   }
-  if (c->purge_removed > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " tombstones collected", c->purge_removed);
-  c->purge_last_ms = c->env->wall_ms(c->env);
-  c->purge_last_removed = c->purge_removed;
-  c->purge_removed = 0;
+  if (c->tombstone_gc.removed > 0)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " tombstones collected", c->tombstone_gc.removed);
+  c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
+  c->tombstone_gc.last_removed = c->tombstone_gc.removed;
+  c->tombstone_gc.removed = 0;
   if (p->forced)
-    c->purge_forced = FALSE;
+    c->tombstone_gc.forced = FALSE;
   qfs_purge_stop(c);
 }
 
 static void purge_step(QfsCoordinator *c) {
-  QfsPurge *p = c->purge;
+  QfsPurge *p = c->tombstone_gc.run;
   if (p->epoch != c->view.epoch || !qfs_purge_may_run(c)) {
     qfs_purge_stop(c);
     return;
@@ -239,53 +237,53 @@ static void purge_step(QfsCoordinator *c) {
   message->after_seq = p->at_seq;
   message->key = g_strdup(p->at_key);
   message->limit = RECORDS_LIMIT;
-  qfs_rpc_send(c, &c->peer[p->source], message, found, ticket(p));
+  qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
 }
 
 static void purge_start(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
-  c->purge_again = FALSE;
+  c->tombstone_gc.again = FALSE;
   QfsPurge *p = g_new0(QfsPurge, 1);
   p->id = ++ids;
   p->epoch = c->view.epoch;
-  p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->settled_told;
-  p->forced = c->purge_forced;
+  p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->settle.told;
+  p->forced = c->tombstone_gc.forced;
   gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns =
       p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
   p->sources = c->view.in_sync;
-  c->purge = p;
+  c->tombstone_gc.run = p;
   purge_step(c);
 }
 
 void qfs_purge_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
-  if (c->purge != NULL && (c->purge->epoch != c->view.epoch || !c->view_stable || c->closing))
+  if (c->tombstone_gc.run != NULL && (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     qfs_purge_stop(c);
-  if (c->closing || (c->purge_again && !c->purge_wants_epoch && !qfs_purge_may_run(c)))
-    c->purge_again = c->purge_wants_epoch = FALSE; /* later, by schedule */
-  if (c->purge != NULL || c->closing)
+  if (c->closing || (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_purge_may_run(c)))
+    c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE; /* later, by schedule */
+  if (c->tombstone_gc.run != NULL || c->closing)
     return;
-  gboolean due = c->purge_at_us != 0 && now_us >= c->purge_at_us;
-  if (c->purge_again && c->purge_wants_epoch)
+  gboolean due = c->tombstone_gc.at_us != 0 && now_us >= c->tombstone_gc.at_us;
+  if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
     return; /* it is on its way */
-  if (due || c->purge_at_us == 0) {
-    c->purge_at_us = now_us + (gint64)c->config.purge_period_s * G_USEC_PER_SEC;
-    qfs_wake_at(c, c->purge_at_us);
+  if (due || c->tombstone_gc.at_us == 0) {
+    c->tombstone_gc.at_us = now_us + (gint64)c->config.purge_period_s * G_USEC_PER_SEC;
+    qfs_wake_at(c, c->tombstone_gc.at_us);
   }
-  if (c->purge_forced) /* what was deleted before the command has to be settled first */
-    due = c->settled_told >= c->purge_forced_seq;
-  due = due || c->purge_again;
-  if (due && (c->purge_forced || anything_to_do(c)) && qfs_purge_may_run(c))
+  if (c->tombstone_gc.forced) /* what was deleted before the command has to be settled first */
+    due = c->settle.told >= c->tombstone_gc.forced_seq;
+  due = due || c->tombstone_gc.again;
+  if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_purge_may_run(c))
     purge_start(c);
 }
 
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
-  c->purge_forced = TRUE;
-  c->purge_forced_seq = c->last_seq;
+  c->tombstone_gc.forced = TRUE;
+  c->tombstone_gc.forced_seq = c->last_seq;
   qfs_reclaim_want(c);
-  c->reclaim_at_us = 0;
-  c->reclaim_forced = TRUE;
+  c->chunk_gc.at_us = 0;
+  c->chunk_gc.forced = TRUE;
   qfs_purge_stop(c); /* a run by schedule leaves what is young */
   qfs_settle_dirty(c);
   request->status = QFS_OK;

@@ -88,7 +88,7 @@ static void tell_lost(QfsCoordinator *c) {
 void qfs_evict_strays(QfsCoordinator *c) {
   if (!qfs_has_lost(c))
     return;
-  qfs_scrub_after_loss(c);
+  QFS_ANNOUNCE(losses_accepted, c);
   tell_lost(c); /* without a view it could not be known at the command */
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
@@ -147,12 +147,11 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
   }
   peer->evicted = peer->rebuild = TRUE;
   c->losses_told &= ~QFS_NODE_BIT(node);
-  qfs_scrub_after_loss(c);
   qfs_log(c, G_LOG_LEVEL_WARNING,
           "node %u is evicted: what only it had is given up, and it will be wiped before it returns", node);
   if (qfs_has_lost(c))
     qfs_log(c, G_LOG_LEVEL_WARNING, "so many nodes are evicted that keys have lost all their replicas");
-  qfs_writes_uncertain(c); /* what is newest now may not have been */
+  QFS_ANNOUNCE(node_evicted, c);
   gboolean was_blocked = c->blocked;
   if (qfs_has_lost(c) || (was_blocked && has_lost_writes(c)))
     tell_lost(c);

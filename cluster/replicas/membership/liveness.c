@@ -76,8 +76,8 @@ static gboolean is_slow_outsider(const QfsPeer *peer) {
 }
 
 static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
-  if (now_us < c->beat_at_us) {
-    qfs_wake_at(c, c->beat_at_us);
+  if (now_us < c->liveness.beat_at_us) {
+    qfs_wake_at(c, c->liveness.beat_at_us);
     return;
   }
   gboolean asked = FALSE;
@@ -92,8 +92,8 @@ static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
     asked = TRUE;
   }
   if (asked) {
-    c->beat_at_us = now_us + beat_us(c);
-    qfs_wake_at(c, c->beat_at_us);
+    c->liveness.beat_at_us = now_us + beat_us(c);
+    qfs_wake_at(c, c->liveness.beat_at_us);
   }
 }
 
@@ -176,7 +176,7 @@ gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, g
 
 /* L2. */
 static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
-  const gboolean crowded = c->flight_bytes >= QFS_FLIGHT_BYTES_MAX || c->flights.length >= QFS_FLIGHTS_MAX;
+  const gboolean crowded = c->writes.bytes >= QFS_FLIGHT_BYTES_MAX || c->writes.under_way.length >= QFS_FLIGHTS_MAX;
   if (crowded)
     qfs_wake_at(c, now_us + CROWDED_LOOK_US);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
@@ -272,26 +272,26 @@ gboolean qfs_is_held_up(const QfsCoordinator *c) {
 gboolean qfs_wait_while_held_up(QfsCoordinator *c, QfsResume again, gpointer data) {
   if (!qfs_is_held_up(c))
     return FALSE;
-  if (g_queue_is_empty(&c->held_up)) {
-    c->held_up_until_us = c->env->now_us(c->env) + HELD_UP_LOOK_US;
-    qfs_wake_at(c, c->held_up_until_us);
+  if (g_queue_is_empty(&c->liveness.held_up)) {
+    c->liveness.held_up_until_us = c->env->now_us(c->env) + HELD_UP_LOOK_US;
+    qfs_wake_at(c, c->liveness.held_up_until_us);
   }
-  qfs_waiters_add(&c->held_up, again, data);
+  qfs_waiters_add(&c->liveness.held_up, again, data);
   return TRUE;
 }
 
 void qfs_held_up_look(QfsCoordinator *c) {
-  if (c->env->now_us(c->env) >= c->held_up_until_us || !qfs_is_held_up(c))
-    qfs_waiters_resume(c, &c->held_up);
+  if (c->env->now_us(c->env) >= c->liveness.held_up_until_us || !qfs_is_held_up(c))
+    qfs_waiters_resume(c, &c->liveness.held_up);
   else
-    qfs_wake_at(c, c->held_up_until_us);
+    qfs_wake_at(c, c->liveness.held_up_until_us);
 }
 
 /* L3, L4. */
 static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
-  const gint64 since_us = MIN(now_us - c->looked_us, 2 * beat_us(c));
-  c->looked_us = now_us;
-  if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->asks)) || !c->serving)
+  const gint64 since_us = MIN(now_us - c->liveness.looked_us, 2 * beat_us(c));
+  c->liveness.looked_us = now_us;
+  if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !c->serving)
     return;
   const Presence seen = look_around(c, now_us);
   if (BROKEN(deadlines_run_on) || !do_with_outsiders(c, &seen))

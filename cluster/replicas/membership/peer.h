@@ -128,4 +128,14 @@ gboolean qfs_is_held_up(const QfsCoordinator *c);
 gboolean qfs_wait_while_held_up(QfsCoordinator *c, QfsResume again, gpointer data);
 void qfs_held_up_look(QfsCoordinator *c); /* after each event, while somebody waits */
 
+/* A background run may end before its replies come. So its requests carry a ticket with its id as
+ * their `data`, and no pointer to it. */
+static inline gpointer qfs_ticket_new(guint64 id) { return g_memdup2(&id, sizeof id); }
+
+/* Frees the ticket, and returns its id. */
+static inline guint64 qfs_ticket_redeem(gpointer ticket) {
+  g_autofree guint64 *id = ticket;
+  return *id;
+}
+
 G_END_DECLS

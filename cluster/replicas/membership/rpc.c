@@ -22,9 +22,9 @@ static gint64 repeat_pause_us(const QfsPeer *peer, const QfsRpc *rpc) {
 }
 
 static void repeat_by(QfsCoordinator *c, gint64 at_us) {
-  if (!c->env->lossy || (c->repeat_at_us != 0 && c->repeat_at_us <= at_us))
+  if (!c->env->lossy || (c->rpc.repeat_at_us != 0 && c->rpc.repeat_at_us <= at_us))
     return;
-  c->repeat_at_us = at_us;
+  c->rpc.repeat_at_us = at_us;
   qfs_wake_at(c, at_us);
 }
 
@@ -43,7 +43,7 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   message->epoch = message->of_epoch ? c->view.epoch : c->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);
-    rpc->cookie = message->cookie = ++c->next_cookie;
+    rpc->cookie = message->cookie = ++c->rpc.next_cookie;
     rpc->node = peer->index;
     rpc->sent_us = rpc->first_us = now;
     rpc->tries = 1;
@@ -51,7 +51,7 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
     rpc->done = done;
     rpc->data = data;
     rpc->link.data = rpc;
-    g_hash_table_insert(c->rpcs, &rpc->cookie, rpc);
+    g_hash_table_insert(c->rpc.by_cookie, &rpc->cookie, rpc);
     g_queue_push_tail_link(&peer->rpcs, &rpc->link);
     if (peer->outstanding++ == 0)
       peer->silent_since_us = now;
@@ -79,12 +79,12 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
     qfs_message_free(reply);
     return;
   }
-  QfsRpc *rpc = g_hash_table_lookup(c->rpcs, &reply->cookie);
+  QfsRpc *rpc = g_hash_table_lookup(c->rpc.by_cookie, &reply->cookie);
   if (rpc == NULL || reply->incarnation != peer->incarnation || rpc->node != reply->node) {
     qfs_message_free(reply); /* a repeated or outdated answer */
     return;
   }
-  g_hash_table_steal(c->rpcs, &rpc->cookie);
+  g_hash_table_steal(c->rpc.by_cookie, &rpc->cookie);
   g_queue_unlink(&peer->rpcs, &rpc->link);
   note_time(c, peer, rpc, now_us);
   qfs_peer_answered(peer, now_us - rpc->first_us, now_us);
@@ -96,13 +96,13 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
   qfs_message_free(reply);
   rpc_free(rpc);
   if (rest_ended)
-    qfs_flights_dispatch(c);
+    QFS_ANNOUNCE(writes_may_go_on, c);
 }
 
 void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer) {
   GQueue dropped = peer->rpcs; /* in the order in which they were made */
   for (GList *link = dropped.head; link != NULL; link = link->next)
-    g_hash_table_steal(c->rpcs, &((QfsRpc *)link->data)->cookie);
+    g_hash_table_steal(c->rpc.by_cookie, &((QfsRpc *)link->data)->cookie);
   g_queue_init(&peer->rpcs);
   peer->outstanding = 0;
   peer->silent_since_us = 0;
@@ -123,8 +123,8 @@ void qfs_rpc_leave_in_epoch(const QfsPeer *peer, QfsRpcDone done) {
 }
 
 static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
-  if (now_us < c->repeat_at_us) {
-    qfs_wake_at(c, c->repeat_at_us);
+  if (now_us < c->rpc.repeat_at_us) {
+    qfs_wake_at(c, c->rpc.repeat_at_us);
     return;
   }
   gint64 next_us = G_MAXINT64;
@@ -142,7 +142,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
       next_us = MIN(next_us, rpc->sent_us + repeat_pause_us(peer, rpc));
     }
   }
-  c->repeat_at_us = 0;
+  c->rpc.repeat_at_us = 0;
   if (next_us != G_MAXINT64)
     repeat_by(c, MAX(next_us, now_us + REPEAT_LOOK_US));
 }
@@ -159,12 +159,12 @@ gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us) {
 
 /* A node that fails while nothing is asked of it must be noticed before the next one does. */
 static void ping_idle(QfsCoordinator *c, gint64 now_us) {
-  if (now_us < c->ping_at_us) {
-    qfs_wake_at(c, c->ping_at_us);
+  if (now_us < c->rpc.ping_at_us) {
+    qfs_wake_at(c, c->rpc.ping_at_us);
     return;
   }
-  c->ping_at_us = now_us + (gint64)c->config.timeout_ms * 1000;
-  qfs_wake_at(c, c->ping_at_us);
+  c->rpc.ping_at_us = now_us + (gint64)c->config.timeout_ms * 1000;
+  qfs_wake_at(c, c->rpc.ping_at_us);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     if (peer->outstanding == 0)
@@ -190,6 +190,6 @@ void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {
     else
       qfs_peer_start(c, peer);
   }
-  if (g_hash_table_size(c->rpcs) > 0)
+  if (g_hash_table_size(c->rpc.by_cookie) > 0)
     qfs_wake_at(c, now_us + tick_us(c));
 }

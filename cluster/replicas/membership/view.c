@@ -180,28 +180,28 @@ void qfs_view_suspect_all(QfsCoordinator *c) { qfs_view_add_all(&c->view); }
 
 static void note_phase(QfsCoordinator *c) {
   if (c->view.in_sync == c->view.base) {
-    c->phase_known = TRUE;
-    c->n_phase = 0;
+    c->phase.is_known = TRUE;
+    c->phase.n_sets = 0;
   }
   QfsViewSet set = {.nodes = c->view.in_sync, .replicas = qfs_replicas(c)};
-  const QfsViewSet *last = c->n_phase > 0 ? &c->phase[c->n_phase - 1].set : NULL;
+  const QfsViewSet *last = c->phase.n_sets > 0 ? &c->phase.sets[c->phase.n_sets - 1].set : NULL;
   if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
     return;
-  if (c->n_phase == QFS_VIEW_SETS_MAX) {
-    c->phase_known = FALSE; /* too many changes to remember: no claims until S is whole again */
+  if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
+    c->phase.is_known = FALSE; /* too many changes to remember: no claims until S is whole again */
     return;
   }
-  if (c->n_phase == 0)
-    c->phase_found_after = c->last_seq;
-  c->phase[c->n_phase].set = set;
-  c->phase[c->n_phase++].after = c->last_seq;
+  if (c->phase.n_sets == 0)
+    c->phase.found_after = c->last_seq;
+  c->phase.sets[c->phase.n_sets].set = set;
+  c->phase.sets[c->phase.n_sets++].after = c->last_seq;
 }
 
 void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after) {
-  c->phase_known = TRUE;
-  c->n_phase = 0;
+  c->phase.is_known = TRUE;
+  c->phase.n_sets = 0;
   note_phase(c);
-  c->phase_found_after = found_after;
+  c->phase.found_after = found_after;
 }
 
 /* ---- proposals ---- */
@@ -220,20 +220,20 @@ static void admit(QfsCoordinator *c, guint first) {
 
 static void proposal_done(QfsCoordinator *c) {
   QfsView old = c->view;
-  gboolean layout = has_other_layout(&c->view, &c->proposal);
+  gboolean layout = has_other_layout(&c->view, &c->proposal.view);
   /* Others took over from nodes that are away: who is catching up must hold keys that it never had, and looked
    * only for what it missed. */
-  if ((c->view.base & ~c->proposal.base) != 0 || layout)
-    qfs_catchup_restart_all(c);
+  if ((c->view.base & ~c->proposal.view.base) != 0 || layout)
+    QFS_ANNOUNCE(keys_reassigned, c);
   if (layout)
-    qfs_mover_stop(c);
-  c->view = c->proposal;
+    QFS_ANNOUNCE(layout_ends, c);
+  c->view = c->proposal.view;
   c->view_known = c->view_proven = TRUE;
   c->view_stable = TRUE;
-  c->settled_before = c->settled; /* it stood still since then */
-  c->purge_wants_epoch = c->view_wants_untidy = FALSE;
-  c->clock.ceiling = MAX(c->clock.ceiling, c->proposal_ceiling);
-  c->number_ceiling = MAX(c->number_ceiling, c->proposal_numbers);
+  c->settle.at_proposal = c->settled; /* it stood still since then */
+  c->tombstone_gc.wants_epoch = c->strays.are_expected = FALSE;
+  c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
+  c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
   if (layout) {
     admit(c, old.nodes + 1);
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store has %u nodes and %u replicas", qfs_view_nodes(c),
@@ -241,7 +241,6 @@ static void proposal_done(QfsCoordinator *c) {
   }
   for (guint i = 1; i <= c->n_peers; i++) /* of a recovery: at its end */
     if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) && c->peer[i].state == PEER_JOINING) {
-      qfs_catchup_stop(c, &c->peer[i]);
       c->peer[i].evicted = FALSE;
       c->peer[i].rebuild = c->peer[i].filled = FALSE; /* not before: a view without it may come first */
       c->peer[i].state = PEER_TRUSTED;
@@ -251,59 +250,56 @@ static void proposal_done(QfsCoordinator *c) {
       c->peer[i].trusted_since_us = c->env->now_us(c->env);
       c->seen |= QFS_NODE_BIT(i);
       qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u is in sync", i);
-      if (c->serving)
-        qfs_scrub_compare_soon(c);
+      QFS_ANNOUNCE(node_in_sync, c, &c->peer[i]);
     }
   note_phase(c);
   if (c->recovery == NULL)
     qfs_view_update_blocked(c);
   c->view_dirty = TRUE;
-  if (c->recovery != NULL)
-    qfs_recovery_view_done(c);
+  QFS_ANNOUNCE(view_installed, c);
   if (old.base != c->view.base || layout)
     c->base_epoch = c->view.epoch;
   if (old.in_sync != c->view.in_sync || layout) {
     c->set_after = c->last_seq;
     c->view_changed_us = c->env->now_us(c->env);
-    qfs_flights_revive(c);
-    qfs_settle_dirty(c);
+    QFS_ANNOUNCE(holders_changed, c);
   }
-  qfs_flights_dispatch(c);
+  QFS_ANNOUNCE(writes_may_go_on, c);
 }
 
 /* Of the nodes of the view in force and of those of the proposal. */
 static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal, nodes);
+  return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal.view, nodes);
 }
 
 static void proposal_check(QfsCoordinator *c) {
-  if (c->view_stable || c->proposal_id == 0)
+  if (c->view_stable || c->proposal.id == 0)
     return;
-  if (!has_proposal_majority(c, c->proposal_acked) && !BROKEN(recovery_from_minority))
+  if (!has_proposal_majority(c, c->proposal.acked) && !BROKEN(recovery_from_minority))
     return;
-  if ((c->proposal.in_sync & ~c->proposal_acked) != 0)
+  if ((c->proposal.view.in_sync & ~c->proposal.acked) != 0)
     return;
-  c->proposal_id = 0;
+  c->proposal.id = 0;
   proposal_done(c);
 }
 
 /* Frees `data`. FALSE: the reply is of no use, or of an earlier proposal. */
 static gboolean of_proposal(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
-  return qfs_peer_has_done(c, peer, reply) && *id == c->proposal_id;
+  return qfs_peer_has_done(c, peer, reply) && *id == c->proposal.id;
 }
 
 static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (!of_proposal(c, peer, reply, data))
     return;
   peer->meta.has_view = TRUE;
-  peer->meta.generation = c->proposal.epoch;
-  c->proposal_acked |= QFS_NODE_BIT(peer->index);
+  peer->meta.generation = c->proposal.view.epoch;
+  c->proposal.acked |= QFS_NODE_BIT(peer->index);
   proposal_check(c);
 }
 
 static gpointer proposal_ticket(const QfsCoordinator *c) {
-  return g_memdup2(&c->proposal_id, sizeof c->proposal_id);
+  return g_memdup2(&c->proposal.id, sizeof c->proposal.id);
 }
 
 guint64 qfs_view_settled_by_any(const QfsCoordinator *c, QfsNodeSet in_sync) {
@@ -317,13 +313,13 @@ guint64 qfs_view_settled_by_any(const QfsCoordinator *c, QfsNodeSet in_sync) {
 
 static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VIEW, peer->index);
-  message->view = g_memdup2(&c->proposal, sizeof c->proposal);
-  message->ceiling = c->proposal_ceiling;
-  message->numbers = c->proposal_numbers;
-  message->rested = c->rested;
-  message->woken = BROKEN(rest_for_new_files) ? 0 : c->woken;
-  if (qfs_set_has(c->proposal.in_sync, peer->index)) {
-    message->mark = qfs_view_settled_by_any(c, c->proposal.in_sync);
+  message->view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
+  message->ceiling = c->proposal.ceiling;
+  message->numbers = c->proposal.numbers;
+  message->rested = c->rest.rested;
+  message->woken = BROKEN(rest_for_new_files) ? 0 : c->rest.woken;
+  if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
+    message->mark = qfs_view_settled_by_any(c, c->proposal.view.in_sync);
     message->settled = c->settled;
   }
   qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
@@ -331,16 +327,16 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
 
 /* By a majority and by all members of S. */
 static gboolean is_promised(const QfsCoordinator *c) {
-  return has_proposal_majority(c, c->proposal_promised) && (c->proposal.in_sync & ~c->proposal_promised) == 0;
+  return has_proposal_majority(c, c->proposal.promised) && (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
 }
 
 /* What the files of those show who have promised this epoch, before anybody is told of it: whoever finds the view
  * knows that a file with less is an older copy. A replica that was opened counts by a new view only, so a copy of it
  * from before is known as one from then on. */
 static void remember_generations(QfsCoordinator *c) {
-  for (QfsNodeSet rest = c->proposal_promised & c->proposal_believed; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = c->proposal.promised & c->proposal.believed; rest != 0; rest &= rest - 1) {
     guint i = (guint)__builtin_ctzll(rest);
-    c->proposal.generation[i] = c->peer[i + 1].meta.generation = c->proposal.epoch;
+    c->proposal.view.generation[i] = c->peer[i + 1].meta.generation = c->proposal.view.epoch;
   }
 }
 
@@ -348,15 +344,15 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   if (!of_proposal(c, peer, reply, data))
     return;
   gboolean promised = is_promised(c);
-  c->proposal_promised |= QFS_NODE_BIT(peer->index);
+  c->proposal.promised |= QFS_NODE_BIT(peer->index);
   if (promised ||
-      !(BROKEN(views_without_promise) ? qfs_set_size(c->proposal_promised) == 1 : is_promised(c)))
+      !(BROKEN(views_without_promise) ? qfs_set_size(c->proposal.promised) == 1 : is_promised(c)))
     return;
   remember_generations(c);
-  for (QfsNodeSet rest = c->proposal_sent; rest != 0; rest &= rest - 1)
+  for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
     send_view(c, &c->peer[__builtin_ctzll(rest) + 1]);
   if (BROKEN(view_before_durable)) {
-    c->proposal_acked = c->proposal_sent;
+    c->proposal.acked = c->proposal.sent;
     proposal_check(c);
   }
 }
@@ -406,7 +402,7 @@ static gboolean was_filled(const QfsCoordinator *c, QfsNodeSet nodes) {
 
 static void set_tidy(QfsCoordinator *c, QfsView *view) {
   gboolean whole = view->in_sync == qfs_set_all(view->nodes);
-  if (has_other_layout(view, &c->view) || c->view_wants_untidy ||
+  if (has_other_layout(view, &c->view) || c->strays.are_expected ||
       was_filled(c, view->in_sync & ~c->view.in_sync))
     view->tidy = 0; /* rows may have come to, or be left at, nodes that are not to own them */
   else if (qfs_tidy_is_done(c) && whole)
@@ -450,7 +446,7 @@ void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base) {
 
 void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
                              guint replicas) {
-  QfsView *view = &c->proposal;
+  QfsView *view = &c->proposal.view;
   *view = c->view;
   view->epoch = BROKEN(view_old_epoch) ? MAX(c->epoch_seen, 1) : ++c->epoch_seen;
   view->nodes = nodes;
@@ -470,23 +466,23 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
 
   if (c->first_epoch == 0)
     c->first_epoch = view->epoch;
-  c->settling = FALSE; /* the settled mark stands still while S changes */
+  c->settle.is_running = FALSE; /* the settled mark stands still while S changes */
   c->view_stable = FALSE;
-  c->proposal_id = view->epoch;
-  c->proposal_acked = 0;
-  c->proposal_ceiling =
+  c->proposal.id = view->epoch;
+  c->proposal.acked = 0;
+  c->proposal.ceiling =
       qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
-  c->proposal_numbers = c->next_number + QFS_NUMBERS_AHEAD;
-  c->proposal_promised = 0;
-  c->proposal_sent = qfs_peers_alive(c);
-  c->proposal_believed = 0;
-  for (QfsNodeSet rest = c->proposal_sent; rest != 0; rest &= rest - 1) {
+  c->proposal.numbers = c->next_number + QFS_NUMBERS_AHEAD;
+  c->proposal.promised = 0;
+  c->proposal.sent = qfs_peers_alive(c);
+  c->proposal.believed = 0;
+  for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->id = view->epoch;
     message->force = !peer->rebuild; /* or an older copy would look like the newest, should the view not come through */
     if (message->force)
-      c->proposal_believed |= QFS_NODE_BIT(peer->index);
+      c->proposal.believed |= QFS_NODE_BIT(peer->index);
     qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
   }
 }
@@ -511,7 +507,7 @@ static gboolean has_news(QfsCoordinator *c) {
     filled = filled || (c->peer[i].state == PEER_JOINING && c->peer[i].filled &&
                         !c->peer[i].evicted &&
                         c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
-  return fold || filled || c->purge_wants_epoch || c->view_wants_untidy || qfs_tidy_is_done(c) ||
+  return fold || filled || c->tombstone_gc.wants_epoch || c->strays.are_expected || qfs_tidy_is_done(c) ||
          c->view.former_nodes != 0 || qfs_resize_marks_leavers(c) || qfs_resize_introduces(c);
 }
 
@@ -528,23 +524,23 @@ static gboolean propose_layout(QfsCoordinator *c) {
   }
   if (!qfs_resize_grows(c))
     return FALSE;
-  qfs_view_propose_layout(c, c->view.in_sync, c->view.base, c->want_nodes, qfs_replicas(c));
+  qfs_view_propose_layout(c, c->view.in_sync, c->view.base, c->resize.nodes, qfs_replicas(c));
   return TRUE;
 }
 
 /* The view that recovery waits for can't come through: nodes that it was sent to are gone, or promised a newer one. */
 static void propose_for_recovery(QfsCoordinator *c) {
-  QfsNodeSet alive = qfs_peers_alive(c), hopeful = (c->proposal_sent & alive) | c->proposal_acked;
+  QfsNodeSet alive = qfs_peers_alive(c), hopeful = (c->proposal.sent & alive) | c->proposal.acked;
   if (c->view_stable || !has_proposal_majority(c, alive) ||
       (!c->view_stale && has_proposal_majority(c, hopeful)))
     return;
   c->view_stale = FALSE;
-  qfs_view_propose(c, c->proposal.in_sync, c->proposal.base);
+  qfs_view_propose(c, c->proposal.view.in_sync, c->proposal.view.base);
 }
 
 static gboolean is_hopeful(const QfsCoordinator *c, QfsNodeSet alive) {
-  QfsNodeSet hopeful = (c->proposal_sent & alive) | c->proposal_acked;
-  return has_proposal_majority(c, hopeful) && (c->proposal.in_sync & ~hopeful) == 0;
+  QfsNodeSet hopeful = (c->proposal.sent & alive) | c->proposal.acked;
+  return has_proposal_majority(c, hopeful) && (c->proposal.view.in_sync & ~hopeful) == 0;
 }
 
 void qfs_view_evaluate(QfsCoordinator *c) {
@@ -567,7 +563,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     if (!c->view_stable && !is_hopeful(c, alive)) {
       /* The proposal can't come through: go back to the view that is known to be durable, in which those whose
        * return would make the quorum catch up. Nodes that promised the newer epoch will be proposed a newer one. */
-      c->proposal_id = 0;
+      c->proposal.id = 0;
       c->view_stable = TRUE;
       c->view_stale = TRUE;
     }
@@ -578,9 +574,9 @@ void qfs_view_evaluate(QfsCoordinator *c) {
       qfs_evictions_are_remembered(c)) {
     if (propose_layout(c) || !has_news(c))
       return;
-  } else if (!c->view_stable && c->proposal.epoch == c->epoch_seen &&
-             (want == c->proposal.in_sync ||
-              (has_other_layout(&c->proposal, &c->view) && (c->proposal.in_sync & ~want) == 0)) &&
+  } else if (!c->view_stable && c->proposal.view.epoch == c->epoch_seen &&
+             (want == c->proposal.view.in_sync ||
+              (has_other_layout(&c->proposal.view, &c->view) && (c->proposal.view.in_sync & ~want) == 0)) &&
              is_hopeful(c, alive)) {
     return; /* on its way */
   }

@@ -89,8 +89,8 @@ void qfs_rest_end(QfsCoordinator *c, gboolean durable);
 gboolean qfs_rest_has_ended(const QfsCoordinator *c, gboolean durable);
 void qfs_rest_tell_woken(QfsCoordinator *c, QfsNodeSet nodes); /* those of them who may not know it */
 gboolean qfs_rest_note_reply(QfsCoordinator *c, const QfsMessage *reply); /* TRUE: now a majority does */
-void qfs_rest_forget_peer(QfsCoordinator *c, guint node); /* it may come back with less than it knew */
-/* TRUE: all is settled, and the round of settling that begins says so: c->rested. */
+void qfs_rest_forget_peer(QfsCoordinator *c, QfsPeer *peer); /* it may come back with less than it knew */
+/* TRUE: all is settled, and the round of settling that begins says so: c->rest.rested. */
 gboolean qfs_rest_begin(QfsCoordinator *c);
 void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta); /* of a node that was opened */
 /* The store was at rest: what the view calls unsettled is settled. */

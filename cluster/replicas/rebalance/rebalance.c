@@ -41,10 +41,10 @@ static void mover_step(QfsCoordinator *c);
 static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 void qfs_mover_stop(QfsCoordinator *c) {
-  QfsMover *r = c->mover;
+  QfsMover *r = c->rebalance.run;
   if (r == NULL)
     return;
-  c->mover = NULL;
+  c->rebalance.run = NULL;
   c->joiner_lost = c->view_dirty = TRUE; /* flights waited for holders that are not to come */
   g_free(r->at_key);
   qfs_chunk_free(r->at_chunk);
@@ -58,12 +58,10 @@ void qfs_mover_stop(QfsCoordinator *c) {
 }
 
 /* The move that a callback belongs to, or NULL. Frees `data`. */
-static QfsMover *current(QfsCoordinator *c, gpointer data) {
-  g_autofree guint64 *id = data;
-  return c->mover != NULL && c->mover->id == *id ? c->mover : NULL;
+static QfsMover *rebalance_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->rebalance.run != NULL && c->rebalance.run->id == id ? c->rebalance.run : NULL;
 }
-
-static gpointer ticket(const QfsMover *r) { return g_memdup2(&r->id, sizeof r->id); }
 
 /* The nodes that lack what `source` is to give them. */
 static QfsNodeSet takers(QfsCoordinator *c, const QfsMover *r, guint64 hash) {
@@ -76,28 +74,28 @@ static QfsNodeSet takers(QfsCoordinator *c, const QfsMover *r, guint64 hash) {
 }
 
 QfsNodeSet qfs_mover_holders(const QfsCoordinator *c, guint64 hash) {
-  const QfsMover *r = c->mover;
+  const QfsMover *r = c->rebalance.run;
   return r != NULL ? qfs_placement_holders(hash, r->target.set, r->target.replicas) : 0;
 }
 
 /* Not at once: what stopped it may be a bad row, which is mended when all is settled, and a move keeps that from ending. */
 static void begin_later(QfsCoordinator *c) {
   qfs_mover_stop(c);
-  c->move_at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
-  qfs_wake_at(c, c->move_at_us);
+  c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
+  qfs_wake_at(c, c->rebalance.at_us);
 }
 
-static gboolean usable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->mover->id;
+static gboolean rebalance_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->rebalance.run->id;
   if (qfs_peer_has_done(c, peer, reply))
-    return c->mover != NULL && c->mover->id == id;
+    return c->rebalance.run != NULL && c->rebalance.run->id == id;
   begin_later(c);
   return FALSE;
 }
 
 static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsMover *r = current(c, data);
-  if (r != NULL && usable(c, peer, reply) && --r->left == 0)
+  QfsMover *r = rebalance_of_ticket(c, data);
+  if (r != NULL && rebalance_accepts(c, peer, reply) && --r->left == 0)
     mover_step(c);
 }
 
@@ -109,7 +107,7 @@ static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
 static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
   const QfsStatus status = request->status;
   const char *key = request->key;
-  QfsMover *r = c->mover;
+  QfsMover *r = c->rebalance.run;
   if (status == QFS_OK) {
     c->stat.lost_values++;
     g_autofree char *path = qfs_key_path(c, key);
@@ -137,7 +135,7 @@ static gboolean remove_lost(QfsCoordinator *c, QfsMover *r, GPtrArray *records) 
     request->mark = id;
     r->left++;
     qfs_op_change(c, request, lost_value_removed, NULL);
-    if (c->mover == NULL || c->mover->id != id)
+    if (c->rebalance.run == NULL || c->rebalance.run->id != id)
       return FALSE;
   }
   return TRUE;
@@ -167,7 +165,7 @@ static void give(QfsCoordinator *c, QfsMover *r, QfsMessage **messages, GPtrArra
     if (messages[i] != NULL) {
       r->left++;
       qfs_count_copied(c, messages[i]);
-      qfs_rpc_send(c, &c->peer[i], messages[i], given, ticket(r));
+      qfs_rpc_send(c, &c->peer[i], messages[i], given, qfs_ticket_new(r->id));
     }
   if (--r->left == 0)
     mover_step(c);
@@ -197,13 +195,13 @@ static void give_held(QfsCoordinator *c, QfsMover *r) {
     message->records = ready;
     r->left++;
     qfs_count_copied(c, message);
-    qfs_rpc_send(c, &c->peer[i], message, given, ticket(r));
+    qfs_rpc_send(c, &c->peer[i], message, given, qfs_ticket_new(r->id));
   }
 }
 
 static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsMover *r = current(c, data);
-  if (r == NULL || !usable(c, peer, reply))
+  QfsMover *r = rebalance_of_ticket(c, data);
+  if (r == NULL || !rebalance_accepts(c, peer, reply))
     return;
   QfsMessage *messages[QFS_NODES_MAX + 1] = {NULL};
   g_autoptr(GPtrArray) lost = qfs_records_new();
@@ -269,7 +267,7 @@ static void next_source(QfsMover *r) {
 }
 
 static void mover_step(QfsCoordinator *c) {
-  QfsMover *r = c->mover;
+  QfsMover *r = c->rebalance.run;
   if (!r->more)
     next_source(r);
   if (r->source == 0 && has_held(r)) {
@@ -278,7 +276,7 @@ static void mover_step(QfsCoordinator *c) {
   }
   if (r->source == 0) { /* a round of settling makes it durable; then the view may say so */
     r->done = TRUE;
-    r->round = c->settle_id + 1;
+    r->round = c->settle.id + 1;
     qfs_settle_now(c);
     return;
   }
@@ -293,7 +291,7 @@ static void mover_step(QfsCoordinator *c) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, g_memdup2(r->at_chunk, sizeof *r->at_chunk));
   }
-  qfs_rpc_send(c, peer, message, scanned, ticket(r));
+  qfs_rpc_send(c, peer, message, scanned, qfs_ticket_new(r->id));
 }
 
 /* ---- when ---- */
@@ -325,15 +323,15 @@ gboolean qfs_mover_is_due(const QfsCoordinator *c) {
 }
 
 gboolean qfs_mover_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
-  const QfsMover *r = c->mover;
-  if (r == NULL || !r->done || r->set != c->view.in_sync || c->settle_done < r->round)
+  const QfsMover *r = c->rebalance.run;
+  if (r == NULL || !r->done || r->set != c->view.in_sync || c->settle.done < r->round)
     return FALSE;
   *out_target = r->target;
   return TRUE;
 }
 
 guint qfs_mover_progress(const QfsCoordinator *c) {
-  const QfsMover *r = c->mover;
+  const QfsMover *r = c->rebalance.run;
   if (r == NULL)
     return 0;
   if (r->done)
@@ -360,15 +358,15 @@ static gboolean may_begin(QfsCoordinator *c) {
       qfs_wake_at(c, c->peer[i].opening_since_us + patience_us);
       return FALSE;
     }
-  const gint64 earliest_us = MAX(c->view_changed_us + MOVE_DELAY_US, c->move_at_us);
+  const gint64 earliest_us = MAX(c->view_changed_us + MOVE_DELAY_US, c->rebalance.at_us);
   if (now_us < earliest_us) {
     qfs_wake_at(c, earliest_us);
     return FALSE;
   }
   /* A crash must not leave rows in wrong places that nobody knows of; and a late copy of what removed rows from
    * other nodes than the owners must not take what is given to these now. */
-  if (c->view.tidy != 0 || c->tidying_epoch == c->view.epoch) {
-    c->view_wants_untidy = c->view_dirty = TRUE;
+  if (c->view.tidy != 0 || c->strays.removing_epoch == c->view.epoch) {
+    c->strays.are_expected = c->view_dirty = TRUE;
     return FALSE;
   }
   return TRUE;
@@ -380,7 +378,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   r->id = ++ids;
   r->target = *target;
   r->set = r->sources = c->view.in_sync;
-  c->mover = r;
+  c->rebalance.run = r;
   if (target->nodes != qfs_view_nodes(c) || target->replicas != qfs_replicas(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "data moves to %u nodes and %u replicas", target->nodes,
             target->replicas);
@@ -390,21 +388,21 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   qfs_flights_dispatch(c);
   if (BROKEN(resize_switch_without_move))
     r->done = TRUE;
-  else if (c->mover == r)
+  else if (c->rebalance.run == r)
     mover_step(c);
 }
 
 void qfs_mover_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
   gboolean due = find_target(c, &target);
-  const QfsMover *r = c->mover;
+  const QfsMover *r = c->rebalance.run;
   if (r != NULL &&
       (r->set != c->view.in_sync || c->recovery != NULL ||
        (due ? !same_target(&r->target, &target) : !r->done)) &&
       !BROKEN(mover_goes_on))
     qfs_mover_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_held(r))
-    give_held(c, c->mover);
-  if (c->mover == NULL && due && may_begin(c))
+    give_held(c, c->rebalance.run);
+  if (c->rebalance.run == NULL && due && may_begin(c))
     begin(c, &target);
 }

@@ -27,27 +27,25 @@ struct QfsTidy {
 static void tidy_step(QfsCoordinator *c);
 
 void qfs_tidy_stop(QfsCoordinator *c) {
-  QfsTidy *t = c->tidy;
+  QfsTidy *t = c->strays.run;
   if (t == NULL)
     return;
-  c->tidy = NULL;
+  c->strays.run = NULL;
   g_free(t->at_key);
   qfs_chunk_free(t->at_chunk);
   g_free(t);
 }
 
-static QfsTidy *current(QfsCoordinator *c, gpointer data) {
-  g_autofree guint64 *id = data;
-  return c->tidy != NULL && c->tidy->id == *id ? c->tidy : NULL;
+static QfsTidy *removal_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->strays.run != NULL && c->strays.run->id == id ? c->strays.run : NULL;
 }
 
-static gpointer ticket(const QfsTidy *t) { return g_memdup2(&t->id, sizeof t->id); }
-
 /* FALSE: the run has ended; another one begins anew. */
-static gboolean usable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->tidy->id;
+static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->strays.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
-    return c->tidy != NULL && c->tidy->id == id;
+    return c->strays.run != NULL && c->strays.run->id == id;
   qfs_tidy_stop(c);
   return FALSE;
 }
@@ -58,8 +56,8 @@ static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
 }
 
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsTidy *t = current(c, data);
-  if (t != NULL && usable(c, peer, reply))
+  QfsTidy *t = removal_of_ticket(c, data);
+  if (t != NULL && removal_accepts(c, peer, reply))
     tidy_step(c);
 }
 
@@ -70,13 +68,13 @@ static void remove_rows(QfsCoordinator *c, QfsTidy *t, QfsMessage *message, guin
     return;
   }
   t->removed += n;
-  c->tidying_epoch = t->epoch;
-  qfs_rpc_send(c, &c->peer[t->node], message, removed, ticket(t));
+  c->strays.removing_epoch = t->epoch;
+  qfs_rpc_send(c, &c->peer[t->node], message, removed, qfs_ticket_new(t->id));
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsTidy *t = current(c, data);
-  if (t == NULL || !usable(c, peer, reply))
+  QfsTidy *t = removal_of_ticket(c, data);
+  if (t == NULL || !removal_accepts(c, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, t->node);
   message->of_epoch = TRUE;
@@ -100,8 +98,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 }
 
 static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsTidy *t = current(c, data);
-  if (t == NULL || !usable(c, peer, reply))
+  QfsTidy *t = removal_of_ticket(c, data);
+  if (t == NULL || !removal_accepts(c, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, t->node);
   message->of_epoch = TRUE;
@@ -128,7 +126,7 @@ static void tidy_end(QfsCoordinator *c, QfsTidy *t) {
     qfs_log(c, G_LOG_LEVEL_INFO, "%" G_GUINT64_FORMAT " rows were removed from nodes that do not own them",
             t->removed);
   c->stat.tidied += t->removed;
-  c->tidied_epoch = t->epoch;
+  c->strays.done_epoch = t->epoch;
   c->view_dirty = TRUE; /* the next view says so */
   qfs_tidy_stop(c);
 }
@@ -146,7 +144,7 @@ static void next_pass(QfsCoordinator *c, QfsTidy *t) {
 }
 
 static void tidy_step(QfsCoordinator *c) {
-  QfsTidy *t = c->tidy;
+  QfsTidy *t = c->strays.run;
   if (t->epoch != c->view.epoch || !qfs_tidy_is_due(c)) {
     qfs_tidy_stop(c);
     return;
@@ -166,34 +164,34 @@ static void tidy_step(QfsCoordinator *c) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, g_memdup2(t->at_chunk, sizeof *t->at_chunk));
   }
-  qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found, ticket(t));
+  qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found, qfs_ticket_new(t->id));
 }
 
 gboolean qfs_tidy_is_due(const QfsCoordinator *c) {
   QfsNodeSet all = qfs_view_all(c);
   return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
-         c->view.tidy != QFS_TIDY_ALL && c->mover == NULL && !qfs_resize_is_wanted(c) &&
+         c->view.tidy != QFS_TIDY_ALL && c->rebalance.run == NULL && !qfs_resize_is_wanted(c) &&
          c->view.in_sync == all && c->view.base == all;
 }
 
 gboolean qfs_tidy_is_done(const QfsCoordinator *c) {
-  return c->tidied_epoch == c->view.epoch && qfs_tidy_is_due(c);
+  return c->strays.done_epoch == c->view.epoch && qfs_tidy_is_due(c);
 }
 
 void qfs_tidy_consider(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
   /* Also once a move has begun: what it gives to the coming owners would be removed by what was found before. */
-  if (c->tidy != NULL && (c->tidy->epoch != c->view.epoch || !c->view_stable ||
+  if (c->strays.run != NULL && (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
                           (!qfs_tidy_is_due(c) && !BROKEN(tidy_while_moving))))
     qfs_tidy_stop(c);
   /* What stand-ins were sent before they ceased to be some must be settled: only then do the owners have it. */
-  if (c->tidy != NULL || !qfs_tidy_is_due(c) || !c->view_stable || c->tidied_epoch == c->view.epoch ||
-      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->settled_told < c->set_after)
+  if (c->strays.run != NULL || !qfs_tidy_is_due(c) || !c->view_stable || c->strays.done_epoch == c->view.epoch ||
+      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->settle.told < c->set_after)
     return;
   QfsTidy *t = g_new0(QfsTidy, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
-  t->up_to = c->settled_told;
-  c->tidy = t;
+  t->up_to = c->settle.told;
+  c->strays.run = t;
   tidy_step(c);
 }

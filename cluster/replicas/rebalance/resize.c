@@ -18,8 +18,8 @@
 /* ---- what is wanted ---- */
 
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
-  return c->want_nodes != 0 && c->serving &&
-         (c->want_nodes != qfs_view_nodes(c) || c->want_replicas != qfs_replicas(c));
+  return c->resize.nodes != 0 && c->serving &&
+         (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
 }
 
 /* Nodes that may still be needed: of the view, or holders of what is not settled. */
@@ -28,21 +28,21 @@ static guint needed_nodes(const QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_unsettled; i++)
     sets |= c->view.unsettled[i].nodes;
   guint highest = sets != 0 ? 64 - (guint)__builtin_clzll(sets) : 0;
-  return MAX(highest, MAX(qfs_view_nodes(c), c->want_nodes));
+  return MAX(highest, MAX(qfs_view_nodes(c), c->resize.nodes));
 }
 
 gboolean qfs_resize_is_over(const QfsCoordinator *c) {
-  return c->want_nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
+  return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
 }
 
 /* Would `nodes` be enough to give the store the greater N? */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
-  if (!qfs_resize_is_wanted(c) || c->want_nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
+  if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
     return FALSE;
   for (guint i = 0; i < c->view.n_unsettled; i++) /* nodes that left have to be asked no more */
     if ((c->view.unsettled[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
-  QfsView view = {.nodes = c->want_nodes, .former_nodes = qfs_view_nodes(c)};
+  QfsView view = {.nodes = c->resize.nodes, .former_nodes = qfs_view_nodes(c)};
   return qfs_view_is_majority(&view, nodes);
 }
 
@@ -64,10 +64,10 @@ gboolean qfs_resize_introduces(const QfsCoordinator *c) {
 }
 
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
-  if (!qfs_resize_is_wanted(c) || c->want_nodes > qfs_view_nodes(c))
+  if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c))
     return FALSE;
-  QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->want_nodes), c->want_nodes,
-                          c->want_replicas};
+  QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->resize.nodes), c->resize.nodes,
+                          c->resize.replicas};
   /* Too few to be what is asked for: waits until more are in sync. */
   guint in_sync = qfs_set_size(target.set);
   if (in_sync < target.nodes / 2 + 1 || in_sync < qfs_write_quorum(target.replicas))
@@ -78,18 +78,18 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
 
 char *qfs_resize_reason(const QfsCoordinator *c) {
   QfsMoveTarget target;
-  if (!qfs_resize_is_wanted(c) || c->mover != NULL)
+  if (!qfs_resize_is_wanted(c) || c->rebalance.run != NULL)
     return NULL;
   if (!c->quorum || c->blocked)
     return g_strdup("a quorum");
-  QfsNodeSet away = qfs_set_all(MIN(c->want_nodes, c->n_peers)) & ~c->view.in_sync;
-  if (away != 0 && (c->want_nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
+  QfsNodeSet away = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
+  if (away != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
     return g_strdup_printf("node %u", (guint)__builtin_ctzll(away) + 1);
   return NULL;
 }
 
 guint qfs_resize_progress(const QfsCoordinator *c) {
-  if (c->mover != NULL)
+  if (c->rebalance.run != NULL)
     return qfs_mover_progress(c);
   guint percent = 0, joining = 0;
   for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
@@ -140,25 +140,25 @@ static void retire_peers(QfsCoordinator *c) {
 }
 
 gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
-  for (guint i = needed_nodes(c) + 1; c->want_nodes != 0 && i <= c->n_peers; i++)
+  for (guint i = needed_nodes(c) + 1; c->resize.nodes != 0 && i <= c->n_peers; i++)
     if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
       return TRUE;
   return FALSE;
 }
 
 static void tell(QfsCoordinator *c) {
-  if (!qfs_resize_is_over(c) || c->resize_told)
+  if (!qfs_resize_is_over(c) || c->resize.told)
     return;
-  c->resize_told = TRUE;
+  c->resize.told = TRUE;
   if (c->config.resized != NULL)
     c->config.resized(c->config.resized_data);
 }
 
 void qfs_resize_consider(QfsCoordinator *c) {
-  if (!c->serving || c->want_nodes == 0)
+  if (!c->serving || c->resize.nodes == 0)
     return;
-  if (c->want_nodes > c->n_peers && !c->closing)
-    add_peers(c, c->want_nodes);
+  if (c->resize.nodes > c->n_peers && !c->closing)
+    add_peers(c, c->resize.nodes);
   retire_peers(c);
   tell(c);
 }
@@ -166,9 +166,9 @@ void qfs_resize_consider(QfsCoordinator *c) {
 void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX && replicas >= 1 && replicas <= nodes);
   g_assert(c->serving);
-  c->want_nodes = nodes;
-  c->want_replicas = replicas;
-  c->resize_told = FALSE;
+  c->resize.nodes = nodes;
+  c->resize.replicas = replicas;
+  c->resize.told = FALSE;
   c->view_dirty = TRUE;
   if (qfs_resize_is_wanted(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store is to have %u nodes and %u replicas instead of %u and %u",

@@ -69,7 +69,7 @@ static QfsCatchup *ticket_use(QfsCoordinator *c, gpointer data) {
 static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 
 /* FALSE: the reply is no use; the catch-up was restarted or has ended with its node. */
-static gboolean usable(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer, QfsMessage *reply) {
+static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer, QfsMessage *reply) {
   guint node = u->node;
   if (qfs_peer_has_done(c, peer, reply))
     return c->peer[node].catchup == u;
@@ -165,7 +165,7 @@ static gboolean should_hold(QfsCoordinator *c, QfsCatchup *u, guint64 hash) {
 
 static void extra_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u != NULL && usable(c, u, peer, reply))
+  if (u != NULL && catchup_accepts(c, u, peer, reply))
     extras_next(c, u);
 }
 
@@ -211,7 +211,7 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   if (record != NULL && qfs_set_has(qfs_lack(c, record), u->node) &&
       !BROKEN(put_back_before_chunks)) {
     u->next_extra--;
-    u->pauses = c->held_waits = TRUE;
+    u->pauses = c->writes.has_deferred = TRUE;
     return;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_REMOVE, u->node);
@@ -263,7 +263,7 @@ static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
 
 static void extras_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   g_clear_pointer(&u->extras, g_ptr_array_unref);
   u->extras = reply->records != NULL ? g_ptr_array_ref(reply->records) : qfs_records_new();
@@ -282,17 +282,10 @@ static void extras_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   u->copying = FALSE;
   catchup_step(c, u);
-}
-
-void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message) {
-  if (message->chunks != NULL)
-    c->stat.copied_chunks += message->chunks->len;
-  else
-    c->stat.copied_records += message->records->len;
 }
 
 static void copy_on(QfsCoordinator *c, QfsCatchup *u, QfsMessage *message, guint n) {
@@ -318,7 +311,7 @@ static void page_end(QfsCatchup *u, guint64 last_seq, gboolean more) {
 
 static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, u->node);
   message->chunks = qfs_chunks_new();
@@ -346,7 +339,7 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 
 static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, u->node);
   message->records = qfs_records_new();
@@ -395,7 +388,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
 
 static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   if (u->mark < c->settled) { /* the mark moved meanwhile */
     catchup_step(c, u);
@@ -447,7 +440,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
 
 static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   c->stat.rebuilt += peer->restored; /* a new node had nothing */
   peer->filled = TRUE;
@@ -473,7 +466,7 @@ static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
 
 static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply) || --u->intents_left > 0)
+  if (u == NULL || !catchup_accepts(c, u, peer, reply) || --u->intents_left > 0)
     return;
   begin_copying(c, u);
 }
@@ -495,10 +488,10 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
 
 /* Of this life, and not over: it goes when that is over, and until then it counts here, too. */
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
-  for (const GList *link = c->flights.head; link != NULL; link = link->next)
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     if (((const QfsFlight *)link->data)->message->id == intent)
       return TRUE;
-  for (const GList *link = c->retained.head; link != NULL; link = link->next)
+  for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
     if (((const QfsFlight *)link->data)->seq == intent)
       return TRUE;
   return FALSE;
@@ -506,7 +499,7 @@ static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
 
 static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !usable(c, u, peer, reply))
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   for (guint i = 0; reply->intents != NULL && i < reply->intents->len; i++) {
     const QfsIntent *intent = reply->intents->pdata[i];
@@ -524,10 +517,10 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
  * the S of its time (what did not yet is in flight, in memory): some of any K must be trusted. Sets with
  * the node in them are of times when it was there. */
 static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
-  if (!c->phase_known)
+  if (!c->phase.is_known)
     return FALSE;
-  for (guint i = 0; i < c->n_phase; i++) {
-    QfsViewSet set = c->phase[i].set;
+  for (guint i = 0; i < c->phase.n_sets; i++) {
+    QfsViewSet set = c->phase.sets[i].set;
     guint holders = MIN(set.replicas, qfs_set_size(set.nodes));
     if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= holders)
       return FALSE;

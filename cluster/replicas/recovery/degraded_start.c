@@ -108,7 +108,7 @@ static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
 QfsNodeSet qfs_unite_begin(QfsCoordinator *c, QfsNodeSet members) {
   if (members != 0)
     return members;
-  c->settled = c->settled_told = qfs_unite_from(c);
+  c->settled = c->settle.told = qfs_unite_from(c);
   qfs_view_suspect_all(c);
   return latest(c, stragglers(c));
 }

@@ -76,7 +76,7 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
       c->settled = MAX(c->settled, peer->meta.settled);
   }
   c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0; /* looked for once these are back */
-  c->settled_told = c->settled;
+  c->settle.told = c->settled;
   c->last_seq = MAX(c->last_seq, c->settled);
   if (BROKEN(ceiling_forgotten))
     ceiling = 0;
@@ -208,6 +208,8 @@ void qfs_recovery_mark(QfsCoordinator *c) {
 /* ---- beginning ---- */
 
 void qfs_recovery_view_done(QfsCoordinator *c) {
+  if (c->recovery == NULL)
+    return;
   QfsRecovery *r = c->recovery;
   if (r->marking) {
     r->marking = FALSE;
@@ -240,7 +242,7 @@ void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
       c->peer[i].state = PEER_KNOWN;
   qfs_recovery_free(c);
   qfs_view_update_blocked(c);
-  c->proposal_id = 0;
+  c->proposal.id = 0;
   c->view_stable = TRUE;
   c->view_stale = TRUE;
   c->view_dirty = TRUE;

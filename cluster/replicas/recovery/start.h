@@ -30,8 +30,6 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer);
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer);
 void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer);
 void qfs_catchup_restart_all(QfsCoordinator *c); /* all begin anew when they are considered next */
-/* Notes that what `message` carries is copied to a node that lacks it. */
-void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message);
 void qfs_catchup_consider(QfsCoordinator *c);
 gboolean qfs_catchup_was_from_nothing(const QfsPeer *peer); /* copied all that it has to hold */
 /* Who has what the node has still to learn before it is in sync: each of them is needed for that. */

@@ -80,14 +80,12 @@ void qfs_scrub_range_free(QfsScrubRange *s) {
 
 /* ---- requests ---- */
 
-static gpointer ticket(const QfsScrubRange *s) { return g_memdup2(&s->id, sizeof s->id); }
-
-static QfsScrubRange *current(QfsCoordinator *c, gpointer data) {
-  g_autofree guint64 *id = data;
-  return c->scrub_range != NULL && c->scrub_range->id == *id ? c->scrub_range : NULL;
+static QfsScrubRange *comparison_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->scrub_range != NULL && c->scrub_range->id == id ? c->scrub_range : NULL;
 }
 
-static gboolean usable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+static gboolean comparison_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->scrub_range->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
     return c->scrub_range != NULL && c->scrub_range->id == id;
@@ -123,8 +121,8 @@ static void note_children(QfsScrubRange *s, const QfsMessage *reply) {
 }
 
 static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsScrubRange *s = current(c, data);
-  if (s == NULL || !usable(c, peer, reply))
+  QfsScrubRange *s = comparison_of_ticket(c, data);
+  if (s == NULL || !comparison_accepts(c, peer, reply))
     return;
   guint64 id = s->id;
   g_clear_pointer(&s->sums[peer->index], g_ptr_array_unref);
@@ -177,7 +175,7 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
     message->in_sync = c->view.in_sync;
     message->replicas = qfs_replicas(c);
     message->holders = s->stage == STAGE_LIST ? s->listing : 0;
-    qfs_rpc_send(c, &c->peer[node], message, summed, ticket(s));
+    qfs_rpc_send(c, &c->peer[node], message, summed, qfs_ticket_new(s->id));
   }
 }
 
@@ -272,8 +270,8 @@ static void mend_missing(QfsCoordinator *c, QfsScrubRange *s) {
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsScrubRange *s = current(c, data);
-  if (s == NULL || !usable(c, peer, reply))
+  QfsScrubRange *s = comparison_of_ticket(c, data);
+  if (s == NULL || !comparison_accepts(c, peer, reply))
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
@@ -305,7 +303,7 @@ static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, peer->index);
     message->chunks = g_ptr_array_ref(objects);
-    qfs_rpc_send(c, peer, message, records_found, ticket(s));
+    qfs_rpc_send(c, peer, message, records_found, qfs_ticket_new(s->id));
   }
   return TRUE;
 }
@@ -326,7 +324,7 @@ void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPl
 }
 
 static void orphans_searched(QfsCoordinator *c, gboolean all, gpointer data) {
-  QfsScrubRange *s = current(c, data);
+  QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL)
     return;
   if (all)
@@ -337,20 +335,20 @@ static void orphans_searched(QfsCoordinator *c, gboolean all, gpointer data) {
 
 /* After what differs was mended: a row that only one node has may be a leftover, and no child. */
 static void search_orphans(QfsCoordinator *c, gpointer data) {
-  QfsScrubRange *s = current(c, data);
+  QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL)
     return;
   if (qfs_mends_records(c))
-    qfs_waiters_add(&c->mend_waiters, search_orphans, ticket(s));
+    qfs_waiters_add(&c->repair.waiters, search_orphans, qfs_ticket_new(s->id));
   else
-    qfs_orphans_search(c, s->children, orphans_searched, ticket(s));
+    qfs_orphans_search(c, s->children, orphans_searched, qfs_ticket_new(s->id));
 }
 
 static void list_next(QfsCoordinator *c, QfsScrubRange *s) {
   clear_sums(s);
   if (s->differing->len == 0 && s->children != NULL && s->stage != STAGE_ORPHANS) {
     s->stage = STAGE_ORPHANS;
-    search_orphans(c, ticket(s));
+    search_orphans(c, qfs_ticket_new(s->id));
     return;
   }
   if (s->differing->len == 0) {

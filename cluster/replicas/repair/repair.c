@@ -66,10 +66,10 @@ static void mend_free(QfsMend *mend) {
 }
 
 void qfs_mends_clear(QfsCoordinator *c) {
-  while (c->mends.head != NULL)
-    mend_free(g_queue_pop_head(&c->mends));
-  while (c->lost.head != NULL)
-    mend_free(g_queue_pop_head(&c->lost));
+  while (c->repair.queue.head != NULL)
+    mend_free(g_queue_pop_head(&c->repair.queue));
+  while (c->repair.lost.head != NULL)
+    mend_free(g_queue_pop_head(&c->repair.lost));
 }
 
 /* Have the others all that this node has? Else it is not given up for some rows. */
@@ -146,7 +146,7 @@ static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
 /* ---- bringing the holders to it ---- */
 
 static gboolean may_mend(QfsCoordinator *c, const QfsOp *op) {
-  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->purge == NULL &&
+  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL &&
          !qfs_is_blocked(c, op->keys[0]->hash);
 }
 
@@ -346,7 +346,7 @@ static void keep_lost(QfsCoordinator *c, QfsMend *mend) {
   char *what = mend->key != NULL ? "its record" : "some of its data";
   if (!mend->lost) {
     c->stat.lost_rows++;
-    if (!is_lost_file(&c->lost, file_of(mend)) && !is_lost_file(&c->mends, file_of(mend))) /* one line for each file */
+    if (!is_lost_file(&c->repair.lost, file_of(mend)) && !is_lost_file(&c->repair.queue, file_of(mend))) /* one line for each file */
       qfs_key_find_path(c, file_of(mend), tell_lost, what);
   }
   give_up(c, mend, "no good copy of a record is left");
@@ -355,29 +355,29 @@ static void keep_lost(QfsCoordinator *c, QfsMend *mend) {
   mend->missing = FALSE;
   mend->tries = 0;
   mend->at_us = 0;
-  g_queue_remove(&c->mends, mend);
-  g_queue_push_tail(&c->lost, mend);
-  c->lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
-  qfs_wake_at(c, c->lost_at_us);
+  g_queue_remove(&c->repair.queue, mend);
+  g_queue_push_tail(&c->repair.lost, mend);
+  c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
+  qfs_wake_at(c, c->repair.lost_at_us);
 }
 
 static void look_at_lost(QfsCoordinator *c) {
-  if (g_queue_is_empty(&c->lost))
+  if (g_queue_is_empty(&c->repair.lost))
     return;
-  if (c->env->now_us(c->env) < c->lost_at_us) {
-    qfs_wake_at(c, c->lost_at_us);
+  if (c->env->now_us(c->env) < c->repair.lost_at_us) {
+    qfs_wake_at(c, c->repair.lost_at_us);
     return;
   }
-  c->lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
-  g_queue_push_tail(&c->mends, g_queue_pop_head(&c->lost));
+  c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
+  g_queue_push_tail(&c->repair.queue, g_queue_pop_head(&c->repair.lost));
 }
 
 void qfs_mends_look_again(QfsCoordinator *c, const char *key) {
-  for (GList *link = c->lost.head; link != NULL;) {
+  for (GList *link = c->repair.lost.head; link != NULL;) {
     GList *next = link->next;
     if (g_strcmp0(file_of(link->data), key) == 0) {
-      g_queue_unlink(&c->lost, link);
-      g_queue_push_tail_link(&c->mends, link);
+      g_queue_unlink(&c->repair.lost, link);
+      g_queue_push_tail_link(&c->repair.queue, link);
       qfs_wake_at(c, c->env->now_us(c->env));
     }
     link = next;
@@ -395,28 +395,28 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
 GPtrArray *qfs_mends_lost_files(const QfsCoordinator *c) {
   g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
   GPtrArray *files = g_ptr_array_new_with_free_func(g_free);
-  add_lost(c, seen, files, &c->lost);
-  add_lost(c, seen, files, &c->mends);
+  add_lost(c, seen, files, &c->repair.lost);
+  add_lost(c, seen, files, &c->repair.queue);
   return files;
 }
 
 void qfs_mend_over(QfsCoordinator *c, QfsMend *mend, QfsStatus status) {
   const gboolean waited_for = mend->needed != 0 && (status == QFS_OK || status == QFS_IO);
-  const gboolean is_lost = status == QFS_IO && (mend->lost || c->lost.length < LOST_MAX);
+  const gboolean is_lost = status == QFS_IO && (mend->lost || c->repair.lost.length < LOST_MAX);
   mend->running = FALSE;
-  c->mends_running--;
+  c->repair.running--;
   /* What is wrong at a node that is gone is found again when it is back. */
   if (is_lost) {
     keep_lost(c, mend);
   } else if (status == QFS_OK || status == QFS_IO || (!mend->lost && (mend->subjects & qfs_peers_alive(c)) == 0)) {
-    g_queue_remove(&c->mends, mend);
+    g_queue_remove(&c->repair.queue, mend);
     mend_free(mend);
   } else {
     mend->at_us = c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(mend->tries, 6), RETRY_MAX_US);
     mend->tries++;
     qfs_wake_at(c, mend->at_us);
   }
-  qfs_waiters_resume(c, &c->mend_waiters);
+  qfs_waiters_resume(c, &c->repair.waiters);
   if (waited_for) /* also if the row was found to be good: it may have been mended before the refusal was heard of */
     qfs_flights_dispatch(c);
 }
@@ -428,7 +428,7 @@ static void mend_over(QfsCoordinator *c, const QfsRequest *request, gpointer dat
 
 static void mend_start(QfsCoordinator *c, QfsMend *mend) {
   mend->running = TRUE;
-  c->mends_running++;
+  c->repair.running++;
   if (mend->key == NULL) {
     qfs_mend_chunk_start(c, mend);
     return;
@@ -451,7 +451,7 @@ static void mend_start(QfsCoordinator *c, QfsMend *mend) {
 /* A row that was found bad while its key's lock is waited for: who has the lock may wait for the row. TRUE: one is begun
  * anew, without the lock. */
 static gboolean gives_up_lock(QfsCoordinator *c) {
-  for (GList *link = c->mends.head; link != NULL; link = link->next) {
+  for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     QfsMend *mend = link->data;
     if (mend->op == NULL || !qfs_mend_is_known(c, mend))
       continue;
@@ -463,7 +463,7 @@ static gboolean gives_up_lock(QfsCoordinator *c) {
 }
 
 gboolean qfs_mends_records(const QfsCoordinator *c) {
-  for (const GList *link = c->mends.head; link != NULL; link = link->next)
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (((const QfsMend *)link->data)->key != NULL)
       return TRUE;
   return FALSE;
@@ -471,11 +471,11 @@ gboolean qfs_mends_records(const QfsCoordinator *c) {
 
 void qfs_mends_consider(QfsCoordinator *c) {
   look_at_lost(c);
-  if (g_queue_is_empty(&c->mends) || gives_up_lock(c) || !qfs_can_write(c) || c->view_dirty || c->closing ||
-      c->purge != NULL)
+  if (g_queue_is_empty(&c->repair.queue) || gives_up_lock(c) || !qfs_can_write(c) || c->view_dirty || c->closing ||
+      c->tombstone_gc.run != NULL)
     return;
   gint64 now_us = c->env->now_us(c->env);
-  for (GList *link = c->mends.head; link != NULL && c->mends_running < RUNNING_MAX;) {
+  for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
     QfsMend *mend = link->data;
     link = link->next;
     if (mend->running)
@@ -498,20 +498,20 @@ static gboolean is_same(const QfsMend *mend, const QfsBadRow *row) {
 }
 
 static QfsMend *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
-  for (GList *link = c->mends.head; link != NULL; link = link->next)
+  for (GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (is_same(link->data, row))
       return link->data;
-  for (GList *link = c->lost.head; link != NULL; link = link->next)
+  for (GList *link = c->repair.lost.head; link != NULL; link = link->next)
     if (is_same(link->data, row)) {
-      g_queue_unlink(&c->lost, link);
-      g_queue_push_tail_link(&c->mends, link);
+      g_queue_unlink(&c->repair.lost, link);
+      g_queue_push_tail_link(&c->repair.queue, link);
       return link->data;
     }
   QfsMend *mend = g_new0(QfsMend, 1);
   mend->key = row->is_chunk ? NULL : g_strdup(row->key);
   mend->chunk = row->chunk;
   mend->hash = row->is_chunk ? row->chunk.object.placement : qfs_key_hash(row->key);
-  g_queue_push_tail(&c->mends, mend);
+  g_queue_push_tail(&c->repair.queue, mend);
   return mend;
 }
 
@@ -542,7 +542,7 @@ void qfs_mend_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gb
       c->stat.bad_chunks++;
     else
       c->stat.bad_records++;
-    if (!mend->lost && !is_told(&c->mends, bad, bit) && !is_told(&c->lost, bad, bit))
+    if (!mend->lost && !is_told(&c->repair.queue, bad, bit) && !is_told(&c->repair.lost, bad, bit))
       qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
     mend->told |= bit;
   }

@@ -75,7 +75,7 @@ typedef struct {
 void qfs_scrub_consider(QfsCoordinator *c);
 void qfs_scrub_stop(QfsCoordinator *c); /* it goes on when it can */
 void qfs_scrub_clear(QfsCoordinator *c);
-void qfs_scrub_compare_soon(QfsCoordinator *c);
+void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);
 void qfs_scrub_after_loss(QfsCoordinator *c); /* all is compared from the beginning, and lost directories are made anew */
 const char *qfs_scrub_reason(const QfsCoordinator *c); /* what it waits for; NULL: for nothing */
 guint qfs_scrub_progress(const QfsCoordinator *c);     /* percent */

@@ -43,13 +43,13 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
 }
 
 static gboolean may_mend(QfsCoordinator *c) {
-  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->purge == NULL;
+  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL;
 }
 
 /* Is every row that anybody was promised at all holders? */
 static gboolean is_at_rest(QfsCoordinator *c, const Work *work) {
   const QfsObject *object = qfs_object_find(c, work->mend->chunk.object);
-  return qfs_is_settled(c) && (object == NULL || object->flights->len == 0) && c->open_writes == 0;
+  return qfs_is_settled(c) && (object == NULL || object->flights->len == 0) && c->chunks.open_writes == 0;
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

@@ -70,7 +70,7 @@ static void mend_at(QfsCoordinator *c, Work *work, guint node) {
 
 static void all_inspected(QfsCoordinator *c, Work *work) {
   if (work->failed || work->epoch != c->view.epoch || !qfs_can_write(c) || c->view_dirty || c->closing ||
-      c->purge != NULL || qfs_is_blocked(c, work->key->hash)) {
+      c->tombstone_gc.run != NULL || qfs_is_blocked(c, work->key->hash)) {
     over(c, work, QFS_NO_QUORUM);
     return;
   }

@@ -73,9 +73,9 @@ static const char *waits_for(const QfsCoordinator *c) {
   if (!c->view_stable || c->view_dirty || !c->quorum || c->blocked ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
     return "a quorum";
-  if (c->view.base != c->view.in_sync || c->mover != NULL || qfs_resize_is_wanted(c))
+  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c))
     return "data on the move";
-  return c->purge != NULL ? "collecting tombstones" : NULL;
+  return c->tombstone_gc.run != NULL ? "collecting tombstones" : NULL;
 }
 
 const char *qfs_scrub_reason(const QfsCoordinator *c) {
@@ -110,8 +110,8 @@ static void take_pause(QfsCoordinator *c, QfsScrub *s) {
   s->stage = STAGE_PAUSE;
   s->next_us = c->env->now_us(c->env);
   if (!s->fast)
-    s->next_us += c->flights.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
-  else if (c->mends.length > MENDS_MAX)
+    s->next_us += c->writes.under_way.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
+  else if (c->repair.queue.length > MENDS_MAX)
     s->next_us += LOOK_US;
   qfs_wake_at(c, s->next_us);
 }
@@ -195,7 +195,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->last_verified = s->verify;
   state->last_bad = c->stat.bad_records + c->stat.bad_chunks - state->bad_before;
   state->last_mended = c->stat.mended_records + c->stat.mended_chunks - state->mended_before;
-  state->last_lost = c->lost.length;
+  state->last_lost = c->repair.lost.length;
   state->runs++;
   if (s->verify) {
     state->scrubbed_ms = state->last_ms;
@@ -244,9 +244,9 @@ static void step(QfsCoordinator *c) {
   QfsScrub *s = c->scrub;
   if (!qfs_scrub_goes_on(c) || s->stage == STAGE_WAITING)
     return;
-  if (s->stage == STAGE_PAUSE && c->mends.length <= MENDS_MAX) {
+  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= MENDS_MAX) {
     next_page(c, s);
-  } else if (s->stage == STAGE_MENDING && g_queue_is_empty(&c->mends)) {
+  } else if (s->stage == STAGE_MENDING && g_queue_is_empty(&c->repair.queue)) {
     scrub_end(c, s);
   } else {
     s->next_us = c->env->now_us(c->env) + LOOK_US;
@@ -323,7 +323,10 @@ void qfs_scrub_consider(QfsCoordinator *c) {
 }
 
 /* A node came back: what no number explains is looked for. */
-void qfs_scrub_compare_soon(QfsCoordinator *c) { c->scrub_state.compare = TRUE; }
+void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
+  if (c->serving)
+    c->scrub_state.compare = TRUE;
+}
 
 void qfs_scrub_after_loss(QfsCoordinator *c) {
   qfs_scrub_stop(c);

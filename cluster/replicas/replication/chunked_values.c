@@ -28,7 +28,7 @@ gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b) {
 }
 
 QfsObject *qfs_object_find(QfsCoordinator *c, QfsObjectId id) {
-  return g_hash_table_lookup(c->objects, &id);
+  return g_hash_table_lookup(c->chunks.objects, &id);
 }
 
 QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
@@ -37,7 +37,7 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
     object = g_new0(QfsObject, 1);
     object->id = id;
     object->flights = g_ptr_array_new();
-    g_hash_table_insert(c->objects, &object->id, object);
+    g_hash_table_insert(c->chunks.objects, &object->id, object);
   }
   return object;
 }
@@ -45,7 +45,7 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object) {
   if (object->pins > 0 || object->flights->len > 0)
     return;
-  g_hash_table_remove(c->objects, &object->id);
+  g_hash_table_remove(c->chunks.objects, &object->id);
   g_ptr_array_unref(object->flights);
   g_free(object);
 }
@@ -161,17 +161,17 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
     chunk->object = id;
     g_ptr_array_add(garbage->chunks, chunk);
   }
-  g_queue_push_tail(&c->garbage, garbage);
+  g_queue_push_tail(&c->chunks.garbage, garbage);
   qfs_settle_dirty(c);
 }
 
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
   qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, (QfsObjectId){0, 0}, NULL);
-  ((Garbage *)g_queue_peek_tail(&c->garbage))->intent = id;
+  ((Garbage *)g_queue_peek_tail(&c->chunks.garbage))->intent = id;
 }
 
 gboolean qfs_garbage_has_intents(const QfsCoordinator *c) {
-  for (GList *link = c->garbage.head; link != NULL; link = link->next)
+  for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
     if (((const Garbage *)link->data)->intent != 0)
       return TRUE;
   return FALSE;
@@ -228,37 +228,37 @@ static gboolean is_told(QfsCoordinator *c, const Garbage *garbage) {
 }
 
 void qfs_garbage_round(QfsCoordinator *c) {
-  for (GList *link = c->garbage.head; link != NULL; link = link->next) {
+  for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
     Garbage *garbage = link->data;
     if (is_told(c, garbage))
       garbage->round = 0;
     else if (garbage->round == 0)
-      garbage->round = c->settle_id;
+      garbage->round = c->settle.id;
   }
 }
 
 gboolean qfs_garbage_waits(const QfsCoordinator *c) {
-  for (GList *link = c->garbage.head; link != NULL; link = link->next)
+  for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
     if (((const Garbage *)link->data)->round == 0)
       return TRUE;
   return FALSE;
 }
 
 void qfs_garbage_collect(QfsCoordinator *c) {
-  for (GList *link = c->garbage.head; link != NULL;) {
+  for (GList *link = c->chunks.garbage.head; link != NULL;) {
     GList *next = link->next;
     Garbage *garbage = link->data;
     QfsObject *object = qfs_object_find(c, garbage->id);
     gboolean pinned = object != NULL && object->pins > 0 && !BROKEN(garbage_pinned);
     gboolean durable =
-        (garbage->round != 0 && garbage->round <= c->settle_done) || BROKEN(garbage_early);
+        (garbage->round != 0 && garbage->round <= c->settle.done) || BROKEN(garbage_early);
     if (durable && !pinned && is_told(c, garbage) && !BROKEN(garbage_early)) {
       garbage->round = 0;
     } else if (durable && !pinned) {
       garbage_send(c, garbage);
       g_ptr_array_unref(garbage->chunks);
       g_slice_free(Garbage, garbage);
-      g_queue_delete_link(&c->garbage, link);
+      g_queue_delete_link(&c->chunks.garbage, link);
     }
     link = next;
   }
@@ -272,30 +272,30 @@ guint64 qfs_next_write(QfsCoordinator *c) {
 }
 
 void qfs_writes_uncertain(QfsCoordinator *c) {
-  c->extend_above = QFS_SEQ(c->epoch_seen + 1, 0); /* an epoch's first counter is 1 at least */
-  g_hash_table_remove_all(c->given_up);
-  qfs_reclaim_unprove(c);
+  c->chunks.extend_above = QFS_SEQ(c->epoch_seen + 1, 0); /* an epoch's first counter is 1 at least */
+  g_hash_table_remove_all(c->chunks.given_up);
+  QFS_ANNOUNCE(chunks_uncertain, c);
 }
 
 void qfs_object_give_up(QfsCoordinator *c, QfsObjectId id, guint64 number) {
-  g_hash_table_replace(c->given_up, g_memdup2(&id, sizeof id), g_memdup2(&number, sizeof number));
-  qfs_reclaim_unprove(c);
-  qfs_reclaim_want(c);
+  g_hash_table_replace(c->chunks.given_up, g_memdup2(&id, sizeof id), g_memdup2(&number, sizeof number));
+  QFS_ANNOUNCE(chunks_uncertain, c);
+  QFS_ANNOUNCE(chunks_orphaned, c);
 }
 
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest) {
-  const guint64 *number = g_hash_table_lookup(c->given_up, &id);
-  return newest > c->extend_above &&
+  const guint64 *number = g_hash_table_lookup(c->chunks.given_up, &id);
+  return newest > c->chunks.extend_above &&
          (number == NULL || newest > (BROKEN(given_up_forgotten) ? 0 : *number));
 }
 
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id) {
-  if (!g_hash_table_contains(c->staged, &id))
-    g_hash_table_add(c->staged, g_memdup2(&id, sizeof id));
+  if (!g_hash_table_contains(c->chunks.staged, &id))
+    g_hash_table_add(c->chunks.staged, g_memdup2(&id, sizeof id));
 }
 
-void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id) { g_hash_table_remove(c->staged, &id); }
+void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id) { g_hash_table_remove(c->chunks.staged, &id); }
 
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id) {
-  return g_hash_table_contains(c->staged, &id);
+  return g_hash_table_contains(c->chunks.staged, &id);
 }

@@ -27,11 +27,18 @@ GPtrArray *qfs_held_take(QfsCoordinator *c, GPtrArray *held, guint node) {
       ready = qfs_records_new();
     g_ptr_array_add(ready, g_ptr_array_steal_index(held, i));
   }
-  c->held_waits |= held->len > 0;
+  c->writes.has_deferred |= held->len > 0;
   return ready;
 }
 
 void qfs_held_wake(QfsCoordinator *c) {
-  c->view_dirty |= c->held_waits;
-  c->held_waits = FALSE;
+  c->view_dirty |= c->writes.has_deferred;
+  c->writes.has_deferred = FALSE;
+}
+
+void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message) {
+  if (message->chunks != NULL)
+    c->stat.copied_chunks += message->chunks->len;
+  else
+    c->stat.copied_records += message->records->len;
 }

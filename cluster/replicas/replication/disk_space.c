@@ -58,7 +58,7 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
 }
 
 gboolean qfs_room_may_come(const QfsCoordinator *c, gint64 since_us) {
-  return c->garbage.length > 0 && !BROKEN(room_not_awaited) &&
+  return c->chunks.garbage.length > 0 && !BROKEN(room_not_awaited) &&
          c->env->now_us(c->env) - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 

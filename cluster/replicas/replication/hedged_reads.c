@@ -39,7 +39,7 @@ struct QfsAsk {
   guint repeats;
   QfsReadDone done;
   gpointer data;
-  GList link; /* in c->asks, by id */
+  GList link; /* in c->reads.asks, by id */
 };
 
 /* ---- estimates ---- */
@@ -127,7 +127,7 @@ static void send_read(QfsCoordinator *c, QfsAsk *ask, guint node, gint64 now_us)
     c->peer[node].unread_since_us = now_us;
   ask->open |= QFS_NODE_BIT(node);
   ask->sent_us = now_us;
-  c->reads_started++;
+  c->reads.started++;
   c->env->read(c->env, read);
 }
 
@@ -151,7 +151,7 @@ void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet al
              guint need, QfsReadDone done, gpointer data) {
   gint64 now_us = c->env->now_us(c->env);
   QfsAsk *ask = g_slice_new0(QfsAsk);
-  ask->id = ++c->next_ask;
+  ask->id = ++c->reads.next_ask;
   ask->what = *what;
   ask->hash = hash;
   ask->epoch = c->view.epoch;
@@ -161,7 +161,7 @@ void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet al
   ask->done = done;
   ask->data = data;
   ask->link.data = ask;
-  g_queue_push_tail_link(&c->asks, &ask->link);
+  g_queue_push_tail_link(&c->reads.asks, &ask->link);
   guint sent = ask_nodes(c, ask, all, need, now_us);
   ask->more_at_us = sent < need ? now_us : now_us + ask->late_us;
   qfs_wake_at(c, ask->more_at_us);
@@ -176,7 +176,7 @@ static void ask_free(QfsAsk *ask) {
 
 /* Mostly there is one, and the answer is to a late one. */
 static QfsAsk *find_ask(QfsCoordinator *c, guint64 id) {
-  for (GList *link = c->asks.tail; link != NULL; link = link->prev)
+  for (GList *link = c->reads.asks.tail; link != NULL; link = link->prev)
     if (((QfsAsk *)link->data)->id <= id)
       return ((QfsAsk *)link->data)->id == id ? link->data : NULL;
   return NULL;
@@ -197,7 +197,7 @@ static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
   ask->need = read->status == QFS_OK ? ask->need - 1 : 0;
   gboolean over = ask->need == 0;
   if (over)
-    g_queue_unlink(&c->asks, &ask->link);
+    g_queue_unlink(&c->reads.asks, &ask->link);
   ask->done(c, read, ask->data);
   if (over)
     ask_free(ask);
@@ -244,7 +244,7 @@ void qfs_reads_receive(QfsCoordinator *c, QfsRead *owned) {
 void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
   peer->unread_since_us = 0;
   QfsNodeSet bit = QFS_NODE_BIT(peer->index);
-  for (GList *link = c->asks.head; link != NULL; link = link->next) {
+  for (GList *link = c->reads.asks.head; link != NULL; link = link->next) {
     QfsAsk *ask = link->data;
     if ((ask->open & bit) == 0)
       continue;
@@ -259,13 +259,13 @@ void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
 
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   gboolean owed = FALSE;
-  for (const GList *link = peer->unread_since_us != 0 ? c->asks.head : NULL; link != NULL && !owed; link = link->next)
+  for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL; link != NULL && !owed; link = link->next)
     owed = qfs_set_has(((const QfsAsk *)link->data)->open, peer->index);
   return owed ? now_us - peer->unread_since_us : 0;
 }
 
 void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us) {
-  for (GList *link = c->asks.head; link != NULL; link = link->next)
+  for (GList *link = c->reads.asks.head; link != NULL; link = link->next)
     ((QfsAsk *)link->data)->end_us += by_us;
 }
 
@@ -305,7 +305,7 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
 
 static QfsAsk *first_due(QfsCoordinator *c, gint64 now_us) {
   gint64 next_us = G_MAXINT64;
-  for (GList *link = c->asks.head; link != NULL; link = link->next) {
+  for (GList *link = c->reads.asks.head; link != NULL; link = link->next) {
     QfsAsk *ask = link->data;
     if (ask->more_at_us <= now_us)
       return ask;
@@ -320,15 +320,15 @@ void qfs_reads_tick(QfsCoordinator *c, gint64 now_us) {
   for (QfsAsk *ask = first_due(c, now_us); ask != NULL; ask = first_due(c, now_us))
     ask_more(c, ask, now_us);
   /* While there are reads the timer stays set, so that a read need not set it. */
-  if (c->reads_started != c->reads_ticked)
+  if (c->reads.started != c->reads.ticked)
     qfs_wake_at(c, now_us + LATE_US);
-  c->reads_ticked = c->reads_started;
+  c->reads.ticked = c->reads.started;
 }
 
 void qfs_reads_clear(QfsCoordinator *c) {
-  while (c->asks.head != NULL) {
-    QfsAsk *ask = c->asks.head->data;
-    g_queue_unlink(&c->asks, &ask->link);
+  while (c->reads.asks.head != NULL) {
+    QfsAsk *ask = c->reads.asks.head->data;
+    g_queue_unlink(&c->reads.asks, &ask->link);
     ask_free(ask);
   }
 }

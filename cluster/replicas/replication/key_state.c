@@ -94,7 +94,7 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
 /* Earlier writes may be on their way still; none of them is part of a batch, which keeps its keys locked. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsFlight *refused) {
   QfsRecord *newest = key->acked;
-  for (const GList *link = c->flights.head; link != NULL; link = link->next) {
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     const QfsFlight *flight = link->data;
     if (flight == refused || flight->message->type != QFS_MESSAGE_APPLY ||
         BROKEN(refused_forgets_others))

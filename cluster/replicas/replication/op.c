@@ -204,7 +204,7 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
   if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty) {
     if (keys_have_quorum(c, op, silent)) {
-      if ((c->flight_bytes < QFS_FLIGHT_BYTES_MAX || removes(op)) && c->flights.length < QFS_FLIGHTS_MAX)
+      if ((c->writes.bytes < QFS_FLIGHT_BYTES_MAX || removes(op)) && c->writes.under_way.length < QFS_FLIGHTS_MAX)
         return TRUE;
       qfs_wake_at(c, c->env->now_us(c->env) + FULL_LOOK_US); /* who is it that we wait for? */
       qfs_op_park_behind_others(c, op);

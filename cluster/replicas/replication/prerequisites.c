@@ -28,8 +28,8 @@ static gboolean has_hash(const QfsFlight *flight, guint64 hash) {
 
 static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
   QfsNodeSet lack = 0;
-  for (guint i = 0; i < c->intents->len; i++) {
-    const QfsFlight *intent = c->intents->pdata[i];
+  for (guint i = 0; i < c->writes.intents->len; i++) {
+    const QfsFlight *intent = c->writes.intents->pdata[i];
     if (intent->seq < seq && has_hash(intent, hash))
       lack |= qfs_key_targets(c, hash) & ~intent->acked;
   }
@@ -38,7 +38,7 @@ static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
 
 QfsNodeSet qfs_lack(QfsCoordinator *c, const QfsRecord *record) {
   const QfsNodeSet lack = qfs_lack_chunks(c, record->object, record->seq);
-  return c->intents->len == 0 ? lack : lack | lack_intents(c, qfs_key_hash(record->key), record->seq);
+  return c->writes.intents->len == 0 ? lack : lack | lack_intents(c, qfs_key_hash(record->key), record->seq);
 }
 
 static gboolean is_part_of(const QfsFlight *flight, const QfsFlight *intent) {
@@ -48,7 +48,7 @@ static gboolean is_part_of(const QfsFlight *flight, const QfsFlight *intent) {
 /* Later versions of what is obsolete: a node that has these takes no record any more whose chunks it will not get. */
 static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsFlight *flight) {
   QfsNodeSet lack = 0;
-  for (GList *link = c->flights.tail; link != NULL; link = link->prev) {
+  for (GList *link = c->writes.under_way.tail; link != NULL; link = link->prev) {
     const QfsFlight *later = link->data;
     if (later->seq <= flight->seq)
       break;
@@ -70,8 +70,8 @@ QfsNodeSet qfs_flight_lack(QfsCoordinator *c, const QfsFlight *flight) {
     lack |= BROKEN(record_before_chunks)
                 ? 0
                 : qfs_lack_chunks(c, ((const QfsRecord *)records->pdata[i])->object, flight->seq);
-  for (guint i = 0; records != NULL && i < c->intents->len; i++) {
-    const QfsFlight *intent = c->intents->pdata[i];
+  for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
+    const QfsFlight *intent = c->writes.intents->pdata[i];
     if (is_part_of(flight, intent)) /* it goes to the same nodes */
       lack |= BROKEN(part_before_intent) ? 0 : ~intent->acked;
     else if (intent->seq < flight->seq && !BROKEN(write_before_intent))

@@ -58,10 +58,10 @@ void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord
 }
 
 void qfs_quota_settled(QfsCoordinator *c) {
-  const gboolean is_still = g_queue_is_empty(&c->flights) && c->n_issued == c->n_issued_at_settle;
+  const gboolean is_still = g_queue_is_empty(&c->writes.under_way) && c->settle.n_issued == c->settle.n_issued_at_start;
   /* Who is away has copies that the others lack. */
   const gboolean is_complete = (c->view.base & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
-  const gboolean is_in_place = c->mover == NULL && !qfs_mover_is_due(c) && c->tidy == NULL && !qfs_tidy_is_due(c);
+  const gboolean is_in_place = c->rebalance.run == NULL && !qfs_mover_is_due(c) && c->strays.run == NULL && !qfs_tidy_is_due(c);
   if (is_still && is_complete && is_in_place) {
     c->quota.used = counted_by_nodes(c);
     c->quota.is_known = TRUE;

@@ -43,7 +43,7 @@ static void lack_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   Lack *lack = data;
   if (status == QFS_OK && qfs_record_compare(newest, lack->record) == 0)
     for (guint i = 0; i < lack->missing->len; i++)
-      qfs_mend_missing(c, lack->missing->pdata[i]);
+      QFS_ANNOUNCE(chunk_missing, c, lack->missing->pdata[i]);
   qfs_record_unref(lack->record);
   g_ptr_array_unref(lack->missing);
   g_free(lack);

@@ -54,6 +54,10 @@ QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
          c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED);
 }
 
+QfsNodeSet qfs_listable(const QfsCoordinator *c) {
+  return c->serving ? qfs_peers_in(c, PEER_TRUSTED) & c->view.in_sync & c->view.base : 0;
+}
+
 guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among) {
   guint order[QFS_NODES_MAX];
   return qfs_placement_order(hash, among, order) > 0 ? order[0] : 0;
@@ -64,7 +68,7 @@ gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read) {
   if (others == 0)
     return FALSE;
   if (read->bad != NULL) {
-    qfs_mend_bad_row(c, &c->peer[read->node], read->bad, FALSE, read->reason);
+    QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
     return TRUE;
   }
   if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED)
@@ -116,15 +120,15 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
  * leftovers of an earlier time as stand-in; but what the start found that the phase began with is the newest that was
  * acknowledged, or newer. */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
-  if (!c->phase_known || c->n_phase == 0 || fetch->best == NULL ||
+  if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
       fetch->best->seq <= (fetch->any && !BROKEN(catchup_forgets_what_start_found)
-                               ? c->phase_found_after
-                               : c->phase[0].after))
+                               ? c->phase.found_after
+                               : c->phase.sets[0].after))
     return FALSE;
-  for (guint i = 0; i < c->n_phase; i++) {
-    if (i + 1 < c->n_phase && c->phase[i + 1].after < fetch->best->seq)
+  for (guint i = 0; i < c->phase.n_sets; i++) {
+    if (i + 1 < c->phase.n_sets && c->phase.sets[i + 1].after < fetch->best->seq)
       continue; /* over before it was written */
-    if (!qfs_set_was_met(&c->phase[i].set, fetch->hash, fetch->answered))
+    if (!qfs_set_was_met(&c->phase.sets[i].set, fetch->hash, fetch->answered))
       return FALSE;
   }
   return TRUE;

@@ -15,7 +15,7 @@ typedef struct {
   QfsRecord *record;
   guint64 counter, epoch;
   gsize size;
-  GList link; /* in c->recent_order, the one used last at its head */
+  GList link; /* in c->record_cache.order, the one used last at its head */
 } Recent;
 
 static void recent_free(gpointer data) {
@@ -25,20 +25,20 @@ static void recent_free(gpointer data) {
 }
 
 void qfs_recent_init(QfsCoordinator *c) {
-  c->recent = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, recent_free);
-  g_queue_init(&c->recent_order);
+  c->record_cache.by_key = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, recent_free);
+  g_queue_init(&c->record_cache.order);
 }
 
-void qfs_recent_clear(QfsCoordinator *c) { g_clear_pointer(&c->recent, g_hash_table_unref); }
+void qfs_recent_clear(QfsCoordinator *c) { g_clear_pointer(&c->record_cache.by_key, g_hash_table_unref); }
 
 static void drop(QfsCoordinator *c, Recent *recent) {
-  c->recent_bytes -= recent->size;
-  g_queue_unlink(&c->recent_order, &recent->link);
-  g_hash_table_remove(c->recent, recent->record->key);
+  c->record_cache.bytes -= recent->size;
+  g_queue_unlink(&c->record_cache.order, &recent->link);
+  g_hash_table_remove(c->record_cache.by_key, recent->record->key);
 }
 
 QfsRecord *qfs_recent_find(QfsCoordinator *c, const char *key, guint64 hash) {
-  Recent *recent = g_hash_table_lookup(c->recent, key);
+  Recent *recent = g_hash_table_lookup(c->record_cache.by_key, key);
   if (recent == NULL)
     return NULL;
   if (recent->epoch != c->view.epoch ||
@@ -46,8 +46,8 @@ QfsRecord *qfs_recent_find(QfsCoordinator *c, const char *key, guint64 hash) {
     drop(c, recent);
     return NULL;
   }
-  g_queue_unlink(&c->recent_order, &recent->link);
-  g_queue_push_head_link(&c->recent_order, &recent->link);
+  g_queue_unlink(&c->record_cache.order, &recent->link);
+  g_queue_push_head_link(&c->record_cache.order, &recent->link);
   return recent->record;
 }
 
@@ -60,7 +60,7 @@ void qfs_recent_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
   gsize size = qfs_record_exists(record) ? size_of(record) : 0;
   if (size == 0 || size > c->config.recent_bytes / 16)
     return;
-  Recent *recent = g_hash_table_lookup(c->recent, record->key);
+  Recent *recent = g_hash_table_lookup(c->record_cache.by_key, record->key);
   if (recent != NULL)
     drop(c, recent);
   recent = g_slice_new0(Recent);
@@ -69,9 +69,9 @@ void qfs_recent_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
   recent->epoch = c->view.epoch;
   recent->size = size;
   recent->link.data = recent;
-  g_hash_table_insert(c->recent, record->key, recent);
-  g_queue_push_head_link(&c->recent_order, &recent->link);
-  c->recent_bytes += size;
-  while (c->recent_bytes > c->config.recent_bytes)
-    drop(c, g_queue_peek_tail(&c->recent_order));
+  g_hash_table_insert(c->record_cache.by_key, record->key, recent);
+  g_queue_push_head_link(&c->record_cache.order, &recent->link);
+  c->record_cache.bytes += size;
+  while (c->record_cache.bytes > c->config.recent_bytes)
+    drop(c, g_queue_peek_tail(&c->record_cache.order));
 }

@@ -40,10 +40,10 @@ static gboolean comes_first(const QfsFlight *flight) {
 static void note_intent(QfsCoordinator *c, QfsFlight *flight) {
   for (guint i = 0; i < flight->message->records->len; i++) {
     const QfsRecord *record = flight->message->records->pdata[i];
-    GPtrArray *intents = g_hash_table_lookup(c->intents_of, record->key);
+    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, record->key);
     if (intents == NULL) {
       intents = g_ptr_array_new();
-      g_hash_table_insert(c->intents_of, g_strdup(record->key), intents);
+      g_hash_table_insert(c->writes.intents_of, g_strdup(record->key), intents);
     }
     g_ptr_array_add(intents, flight);
   }
@@ -52,17 +52,17 @@ static void note_intent(QfsCoordinator *c, QfsFlight *flight) {
 static void forget_intent(QfsCoordinator *c, QfsFlight *flight) {
   for (guint i = 0; i < flight->message->records->len; i++) {
     const QfsRecord *record = flight->message->records->pdata[i];
-    GPtrArray *intents = g_hash_table_lookup(c->intents_of, record->key);
+    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, record->key);
     g_ptr_array_remove(intents, flight);
     if (intents->len == 0)
-      g_hash_table_remove(c->intents_of, record->key);
+      g_hash_table_remove(c->writes.intents_of, record->key);
   }
 }
 
 static void flight_free(QfsCoordinator *c, QfsFlight *flight) {
   if (flight->message->type == QFS_MESSAGE_INTENT)
     forget_intent(c, flight);
-  c->flight_bytes -= flight->bytes;
+  c->writes.bytes -= flight->bytes;
   qfs_message_free(flight->message);
   g_free(flight->hashes);
   g_slice_free(QfsFlight, flight);
@@ -153,15 +153,15 @@ static void flight_check(QfsCoordinator *c, QfsFlight *flight) {
     flight->full = 0; /* of nodes that are no holders now; if they become some, they are asked again */
     if (flight->message->chunks != NULL)
       qfs_object_remove_flight(c, flight);
-    g_ptr_array_remove(c->intents, flight);
-    g_queue_unlink(&c->flights, &flight->link);
-    g_queue_push_tail_link(&c->retained, &flight->link);
+    g_ptr_array_remove(c->writes.intents, flight);
+    g_queue_unlink(&c->writes.under_way, &flight->link);
+    g_queue_push_tail_link(&c->writes.retained, &flight->link);
   } else if (!flight->quorum && flight_is_refused(c, flight)) {
     flight->on_refused(c, flight, flight->data);
     qfs_held_wake(c);
-    if (g_ptr_array_remove(c->intents, flight))
+    if (g_ptr_array_remove(c->writes.intents, flight))
       c->joiner_lost = c->view_dirty = TRUE; /* what waited for it is sent */
-    g_queue_unlink(&c->flights, &flight->link);
+    g_queue_unlink(&c->writes.under_way, &flight->link);
     flight_free(c, flight);
   }
 }
@@ -173,7 +173,7 @@ gboolean qfs_flight_is_under_way(QfsCoordinator *c, guint64 seq) {
 }
 
 static QfsFlight *flight_find(QfsCoordinator *c, guint64 seq) {
-  for (GList *link = c->flights.head; link != NULL; link = link->next) {
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
     if (flight->seq == seq)
       return flight;
@@ -190,7 +190,7 @@ typedef struct {
 
 /* Complete, but not settled. */
 static QfsFlight *retained_find(QfsCoordinator *c, guint64 seq) {
-  for (GList *link = c->retained.head; link != NULL; link = link->next)
+  for (GList *link = c->writes.retained.head; link != NULL; link = link->next)
     if (((QfsFlight *)link->data)->seq == seq)
       return link->data;
   return NULL;
@@ -220,24 +220,24 @@ static void send_held_back(QfsCoordinator *c, const QfsFlight *first) {
 
 /* What waited for this flight, or others, because it is older. */
 static void send_obsolete(QfsCoordinator *c, guint64 seq) {
-  if (!c->has_obsolete || !c->view_stable)
+  if (!c->writes.has_obsolete || !c->view_stable)
     return;
-  c->has_obsolete = FALSE;
-  for (const GList *link = c->flights.head; link != NULL; link = link->next) {
+  c->writes.has_obsolete = FALSE;
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
-    c->has_obsolete |= flight->obsolete;
+    c->writes.has_obsolete |= flight->obsolete;
     if (flight->obsolete && flight->seq < seq)
       flight_send(c, flight);
   }
-  for (const GList *link = c->retained.head; link != NULL && !c->has_obsolete; link = link->next)
-    c->has_obsolete = ((const QfsFlight *)link->data)->obsolete;
+  for (const GList *link = c->writes.retained.head; link != NULL && !c->writes.has_obsolete; link = link->next)
+    c->writes.has_obsolete = ((const QfsFlight *)link->data)->obsolete;
 }
 
 static void make_obsolete(QfsCoordinator *c, GQueue *flights, QfsObjectId id) {
   for (GList *link = flights->head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
     flight->obsolete |= qfs_flight_names(flight, id);
-    c->has_obsolete |= flight->obsolete;
+    c->writes.has_obsolete |= flight->obsolete;
   }
 }
 
@@ -281,8 +281,8 @@ static void flight_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
       flight->tainted |= reply->repeated; /* an earlier copy of the request may have worked */
       if (flight->full_since_us == 0)
         flight->full_since_us = c->env->now_us(c->env);
-      c->full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
-      qfs_wake_at(c, c->full_retry_us);
+      c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
+      qfs_wake_at(c, c->writes.full_retry_us);
       if (!give_up_in_the_way(c, flight, peer))
         flight_check(c, flight);
     }
@@ -330,15 +330,15 @@ QfsFlight *qfs_flight_start(QfsCoordinator *c, QfsMessage *message, const guint6
   flight->on_complete = on_complete;
   flight->on_refused = on_refused;
   flight->bytes = qfs_message_size(message);
-  c->flight_bytes += flight->bytes;
+  c->writes.bytes += flight->bytes;
   flight->link.data = flight;
-  g_queue_push_tail_link(&c->flights, &flight->link);
+  g_queue_push_tail_link(&c->writes.under_way, &flight->link);
   if (message->type == QFS_MESSAGE_INTENT) {
-    g_ptr_array_add(c->intents, flight);
+    g_ptr_array_add(c->writes.intents, flight);
     note_intent(c, flight);
   }
-  c->n_issued++;
-  qfs_reclaim_note_flight(c, message);
+  c->settle.n_issued++;
+  QFS_ANNOUNCE(write_sent, c, message);
   qfs_settle_dirty(c);
   flight_send(c, flight);
   qfs_rest_end(c, message->durable);
@@ -365,25 +365,25 @@ static gboolean give_up_full(QfsCoordinator *c, const QfsFlight *flight, gint64 
 }
 
 void qfs_flights_tick(QfsCoordinator *c, gint64 now_us) {
-  if (c->full_retry_us == 0)
+  if (c->writes.full_retry_us == 0)
     return;
-  if (now_us < c->full_retry_us) {
-    qfs_wake_at(c, c->full_retry_us);
+  if (now_us < c->writes.full_retry_us) {
+    qfs_wake_at(c, c->writes.full_retry_us);
     return;
   }
   if (!c->view_stable) { /* nothing is sent now, and nothing but this tick asks again */
-    c->full_retry_us = now_us + FULL_RETRY_US;
-    qfs_wake_at(c, c->full_retry_us);
+    c->writes.full_retry_us = now_us + FULL_RETRY_US;
+    qfs_wake_at(c, c->writes.full_retry_us);
     return;
   }
-  c->full_retry_us = 0;
+  c->writes.full_retry_us = 0;
   qfs_rest_tell_woken(c, ~(QfsNodeSet)0);
-  for (GList *link = c->flights.head; link != NULL; link = link->next) {
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
     if (flight->full == 0)
       continue;
-    c->full_retry_us = now_us + FULL_RETRY_US;
-    qfs_wake_at(c, c->full_retry_us);
+    c->writes.full_retry_us = now_us + FULL_RETRY_US;
+    qfs_wake_at(c, c->writes.full_retry_us);
     if (give_up_full(c, flight, now_us))
       return;
     flight->full = 0;
@@ -393,7 +393,7 @@ void qfs_flights_tick(QfsCoordinator *c, gint64 now_us) {
 
 void qfs_flights_dispatch(QfsCoordinator *c) {
   g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
-  for (GList *link = c->flights.head; link != NULL; link = link->next)
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     g_array_append_val(seqs, ((QfsFlight *)link->data)->seq);
   for (guint i = 0; i < seqs->len && c->view_stable; i++) {
     QfsFlight *flight = flight_find(c, g_array_index(seqs, guint64, i));
@@ -406,18 +406,18 @@ void qfs_flights_dispatch(QfsCoordinator *c) {
 
 /* Puts a flight back among those on their way, by seq. */
 static void flight_revive(QfsCoordinator *c, QfsFlight *flight) {
-  g_queue_unlink(&c->retained, &flight->link);
-  GList *after = c->flights.head;
+  g_queue_unlink(&c->writes.retained, &flight->link);
+  GList *after = c->writes.under_way.head;
   while (after != NULL && ((QfsFlight *)after->data)->seq < flight->seq)
     after = after->next;
   if (after == NULL)
-    g_queue_push_tail_link(&c->flights, &flight->link);
+    g_queue_push_tail_link(&c->writes.under_way, &flight->link);
   else
-    g_queue_insert_before_link(&c->flights, after, &flight->link);
+    g_queue_insert_before_link(&c->writes.under_way, after, &flight->link);
   if (flight->message->chunks != NULL)
     qfs_object_add_flight(c, flight); /* records that name them wait for them once more */
   if (flight->message->type == QFS_MESSAGE_INTENT)
-    g_ptr_array_add(c->intents, flight); /* so do parts of it, and what is written over them */
+    g_ptr_array_add(c->writes.intents, flight); /* so do parts of it, and what is written over them */
 }
 
 /* Which parts of a split flight a node must have depends on S: what it acknowledged was for the old one. */
@@ -435,7 +435,7 @@ static void new_round(GQueue *flights) {
 /* Chunks and intents that are complete but not settled go to a new joiner too, before any record that waits for them
  * (prerequisites.c): after a power failure it may be the only one that still has that. */
 void qfs_flights_join(QfsCoordinator *c) {
-  for (GList *link = c->retained.head; link != NULL;) {
+  for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsFlight *flight = link->data;
     if (comes_first(flight) && !(BROKEN(join_without_intents) && flight->message->chunks == NULL) &&
@@ -466,9 +466,9 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
 /* Settled means: at all K holders of now. What is complete under the old S but not settled goes to the
  * holders that the new S brought. */
 void qfs_flights_revive(QfsCoordinator *c) {
-  new_round(&c->flights);
-  new_round(&c->retained);
-  for (GList *link = c->retained.head; link != NULL;) {
+  new_round(&c->writes.under_way);
+  new_round(&c->writes.retained);
+  for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsFlight *flight = link->data;
     if ((qfs_flight_targets(c, flight) & ~flight->acked) != 0 && !BROKEN(flights_not_revived))
@@ -479,11 +479,11 @@ void qfs_flights_revive(QfsCoordinator *c) {
 }
 
 void qfs_flights_settled(QfsCoordinator *c) {
-  for (GList *link = c->retained.head; link != NULL;) {
+  for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsFlight *flight = link->data;
     if (flight->seq <= c->settled) {
-      g_queue_unlink(&c->retained, link);
+      g_queue_unlink(&c->writes.retained, link);
       flight_free(c, flight);
     }
     link = next;
@@ -494,15 +494,15 @@ void qfs_flight_forget(QfsCoordinator *c, guint64 seq) {
   QfsFlight *flight = retained_find(c, seq);
   if (flight == NULL)
     return;
-  g_queue_unlink(&c->retained, &flight->link);
+  g_queue_unlink(&c->writes.retained, &flight->link);
   flight_free(c, flight);
 }
 
 void qfs_flights_end_chunks(QfsCoordinator *c, QfsObjectId id) {
   const QfsObject *object = qfs_object_find(c, id);
   g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
-  make_obsolete(c, &c->flights, id);
-  make_obsolete(c, &c->retained, id);
+  make_obsolete(c, &c->writes.under_way, id);
+  make_obsolete(c, &c->writes.retained, id);
   for (guint i = 0; object != NULL && i < object->flights->len; i++) {
     QfsFlight *flight = object->flights->pdata[i];
     if (!flight->quorum)
@@ -521,14 +521,13 @@ void qfs_flights_end_chunks(QfsCoordinator *c, QfsObjectId id) {
   }
 }
 
-static void forget(GQueue *flights, QfsNodeSet bit, gboolean lost) {
+static void forget(GQueue *flights, QfsNodeSet bit) {
   for (GList *link = flights->head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
     flight->tainted |= ((flight->acked | flight->outstanding) & bit) != 0; /* it may have it when it returns */
     flight->outstanding &= ~bit;
     flight->full &= ~bit;
-    if (lost) /* it may come back with less than it had acknowledged */
-      flight->acked &= ~bit;
+    flight->acked &= ~bit; /* it may come back with less than it had acknowledged */
   }
 }
 
@@ -541,7 +540,7 @@ static gboolean carries(const QfsFlight *flight, guint64 hash) {
 }
 
 void qfs_flights_lost_row(QfsCoordinator *c, const QfsKey *key, guint node) {
-  for (GList *link = c->flights.head; link != NULL; link = link->next) {
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
     if (flight->quorum || !carries(flight, key->hash))
       continue;
@@ -552,7 +551,7 @@ void qfs_flights_lost_row(QfsCoordinator *c, const QfsKey *key, guint node) {
   }
 }
 
-void qfs_flights_forget_peer(QfsCoordinator *c, QfsPeer *peer, gboolean lost) {
-  forget(&c->flights, QFS_NODE_BIT(peer->index), lost);
-  forget(&c->retained, QFS_NODE_BIT(peer->index), lost);
+void qfs_flights_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
+  forget(&c->writes.under_way, QFS_NODE_BIT(peer->index));
+  forget(&c->writes.retained, QFS_NODE_BIT(peer->index));
 }

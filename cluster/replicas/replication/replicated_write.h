@@ -29,7 +29,7 @@ struct QfsFlight {
   QfsFlightDone on_complete; /* once, when every holder has it; the flight is freed afterwards */
   QfsFlightDone on_refused;  /* no space anywhere, nothing applied; the flight is freed afterwards; or NULL */
   gpointer data;
-  GList link;              /* in c->flights, by seq */
+  GList link;              /* in c->writes.under_way, by seq */
 };
 
 /* Numbers and sends a flight; hashes are copied. Must be called only while writes are possible. */
@@ -47,7 +47,7 @@ void qfs_flights_tick(QfsCoordinator *c, gint64 now_us);
 void qfs_flights_revive(QfsCoordinator *c);            /* after S changed */
 void qfs_flights_join(QfsCoordinator *c);              /* after a node began to join */
 void qfs_flights_settled(QfsCoordinator *c);           /* after the mark moved */
-void qfs_flights_forget_peer(QfsCoordinator *c, QfsPeer *peer, gboolean lost); /* its outstanding bits */
+void qfs_flights_forget_peer(QfsCoordinator *c, QfsPeer *peer); /* its outstanding bits */
 QfsNodeSet qfs_flight_targets(QfsCoordinator *c, const QfsFlight *flight);
 QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash); /* of what changes the key alone */
 
@@ -76,5 +76,7 @@ gboolean qfs_held_add(QfsCoordinator *c, GPtrArray *held, guint node, QfsRecord 
 /* Takes those out that need not wait any more; NULL: none. Then the view is evaluated again when that may have changed. */
 GPtrArray *qfs_held_take(QfsCoordinator *c, GPtrArray *held, guint node);
 void qfs_held_wake(QfsCoordinator *c); /* something has arrived somewhere, or does not come */
+/* For the metrics: the rows of the message are copied to a node. */
+void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message);
 
 G_END_DECLS

@@ -26,7 +26,7 @@
 #define FULL_RETRY_US (250 * 1000)
 
 gboolean qfs_is_at_rest(const QfsCoordinator *c) {
-  return !c->awake && c->rested != 0 && c->rested_told == c->rested;
+  return !c->rest.awake && c->rest.rested != 0 && c->rest.rested_told == c->rest.rested;
 }
 
 static gboolean is_a_disk_full(const QfsCoordinator *c) {
@@ -48,70 +48,70 @@ gboolean qfs_may_rest(const QfsCoordinator *c) {
 static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (reply == NULL || qfs_peer_reply_ok(c, peer, reply) || reply->status != QFS_NO_SPACE)
     return;
-  c->full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US; /* qfs_flights_tick asks again */
-  qfs_wake_at(c, c->full_retry_us);
+  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US; /* qfs_flights_tick asks again */
+  qfs_wake_at(c, c->writes.full_retry_us);
 }
 
 void qfs_rest_tell_woken(QfsCoordinator *c, QfsNodeSet nodes) {
-  nodes &= c->awake ? qfs_peers_alive(c) & ~(c->wakes_durably ? c->woken_synced : c->woken_at) : 0;
+  nodes &= c->rest.awake ? qfs_peers_alive(c) & ~(c->rest.wakes_durably ? c->rest.woken_synced : c->rest.woken_at) : 0;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_WAKE, peer->index);
-    message->woken = c->woken;
-    message->durable = c->wakes_durably;
+    message->woken = c->rest.woken;
+    message->durable = c->rest.wakes_durably;
     qfs_rpc_send(c, peer, message, told, NULL);
   }
 }
 
 void qfs_rest_end(QfsCoordinator *c, gboolean durable) {
-  if (c->awake && (c->wakes_durably || !durable))
+  if (c->rest.awake && (c->rest.wakes_durably || !durable))
     return;
-  if (!c->awake) {
-    c->woken = c->last_seq;
-    c->woken_at = c->woken_synced = 0;
-    g_assert(c->woken > c->rested);
+  if (!c->rest.awake) {
+    c->rest.woken = c->last_seq;
+    c->rest.woken_at = c->rest.woken_synced = 0;
+    g_assert(c->rest.woken > c->rest.rested);
   }
-  c->awake = TRUE;
-  c->wakes_durably = durable;
+  c->rest.awake = TRUE;
+  c->rest.wakes_durably = durable;
   qfs_rest_tell_woken(c, ~(QfsNodeSet)0);
 }
 
 gboolean qfs_rest_has_ended(const QfsCoordinator *c, gboolean durable) {
-  return c->awake &&
+  return c->rest.awake &&
          (BROKEN(rest_ends_unheard) ||
-          qfs_view_has_majority(c, durable && !BROKEN(rest_ends_unsynced) ? c->woken_synced
-                                                                          : c->woken_at));
+          qfs_view_has_majority(c, durable && !BROKEN(rest_ends_unsynced) ? c->rest.woken_synced
+                                                                          : c->rest.woken_at));
 }
 
 gboolean qfs_rest_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
-  if (!c->awake || reply->status != QFS_OK || reply->woken != c->woken)
+  if (!c->rest.awake || reply->status != QFS_OK || reply->woken != c->rest.woken)
     return FALSE;
   const gboolean had = qfs_rest_has_ended(c, FALSE), had_synced = qfs_rest_has_ended(c, TRUE);
-  c->woken_at |= QFS_NODE_BIT(reply->node);
+  c->rest.woken_at |= QFS_NODE_BIT(reply->node);
   if (reply->durable)
-    c->woken_synced |= QFS_NODE_BIT(reply->node);
+    c->rest.woken_synced |= QFS_NODE_BIT(reply->node);
   return had != qfs_rest_has_ended(c, FALSE) || had_synced != qfs_rest_has_ended(c, TRUE);
 }
 
-void qfs_rest_forget_peer(QfsCoordinator *c, guint node) {
-  c->woken_at &= ~QFS_NODE_BIT(node);
-  c->woken_synced &= ~QFS_NODE_BIT(node);
+void qfs_rest_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
+  c->rest.woken_at &= ~QFS_NODE_BIT(peer->index);
+  c->rest.woken_synced &= ~QFS_NODE_BIT(peer->index);
 }
 
 gboolean qfs_rest_begin(QfsCoordinator *c) {
   if (((!qfs_is_settled(c) || c->view.n_passed > 0) && !BROKEN(rest_before_settled)) ||
       !qfs_may_rest(c))
     return FALSE;
-  c->awake = FALSE;
-  c->rested = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0)); /* above what earlier lives called woken */
+  c->rest.awake = FALSE;
+  c->rest.rested = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0)); /* above what earlier lives called woken */
   return TRUE;
 }
 
 /* ---- at a start ---- */
 
 void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta) {
-  c->woken = MAX(c->woken, meta->woken);
-  c->rested = MAX(c->rested, meta->rested);
+  c->rest.woken = MAX(c->rest.woken, meta->woken);
+  c->rest.rested = MAX(c->rest.rested, meta->rested);
 }
 
 /* T3. */
@@ -130,5 +130,5 @@ void qfs_rest_consider_start(QfsCoordinator *c) {
   if (c->serving || !was_at_rest(c) || BROKEN(rest_forgotten))
     return;
   c->view.n_unsettled = 0;
-  c->rested_told = c->rested; /* by the view that comes now */
+  c->rest.rested_told = c->rest.rested; /* by the view that comes now */
 }

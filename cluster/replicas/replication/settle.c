@@ -9,50 +9,50 @@
 #include "storage/broken.h"
 
 gboolean qfs_is_settled(const QfsCoordinator *c) {
-  return c->flights.length == 0 && c->n_settled == c->n_issued;
+  return c->writes.under_way.length == 0 && c->settle.n_settled == c->settle.n_issued;
 }
 
 void qfs_settle_soon(QfsCoordinator *c) {
-  if (c->settling)
+  if (c->settle.is_running)
     return;
-  c->settle_at_us = c->env->now_us(c->env);
-  qfs_wake_at(c, c->settle_at_us);
+  c->settle.at_us = c->env->now_us(c->env);
+  qfs_wake_at(c, c->settle.at_us);
 }
 
 void qfs_settle_dirty(QfsCoordinator *c) {
-  if (c->flight_bytes > QFS_FLIGHT_BYTES_MAX / 2 && !c->settling) {
+  if (c->writes.bytes > QFS_FLIGHT_BYTES_MAX / 2 && !c->settle.is_running) {
     qfs_settle_soon(c);
     return;
   }
   gint64 at_us = c->env->now_us(c->env) + (c->closing ? QFS_CLOSING_DELAY_US : QFS_SETTLE_DELAY_US);
-  if (c->settle_at_us != 0 && c->settle_at_us <= at_us)
+  if (c->settle.at_us != 0 && c->settle.at_us <= at_us)
     return;
-  c->settle_at_us = at_us;
-  qfs_wake_at(c, c->settle_at_us);
+  c->settle.at_us = at_us;
+  qfs_wake_at(c, c->settle.at_us);
 }
 
 static void settle_finish(QfsCoordinator *c) {
-  c->settling = FALSE;
-  c->settle_done = c->settle_id;
-  gboolean progress = c->settle_mark > c->settled;
-  c->settled = MAX(c->settled, c->settle_mark);
-  c->n_settled = c->n_issued_at_settle;
-  c->settled_told = c->settle_told_next;
-  if (c->settle_rested != 0)
-    c->rested_told = c->settle_rested;
+  c->settle.is_running = FALSE;
+  c->settle.done = c->settle.id;
+  gboolean progress = c->settle.mark > c->settled;
+  c->settled = MAX(c->settled, c->settle.mark);
+  c->settle.n_settled = c->settle.n_issued_at_start;
+  c->settle.told = c->settle.told_next;
+  if (c->settle.rested != 0)
+    c->rest.rested_told = c->settle.rested;
   qfs_quota_settled(c);
   qfs_flights_settled(c);
   qfs_garbage_collect(c);
-  if (progress || c->mover != NULL || c->tidy != NULL || qfs_mover_is_due(c) ||
+  if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_mover_is_due(c) ||
       qfs_tidy_is_due(c) || c->view.n_unsettled > 1 || c->view.n_passed > 0)
     c->view_dirty = TRUE; /* the list of unsettled sets may shrink */
   gboolean again =
-      !qfs_is_settled(c) || c->settled_told < c->settled || (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
+      !qfs_is_settled(c) || c->settle.told < c->settled || (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
   if (again && c->closing && qfs_is_settled(c))
     qfs_settle_now(c);
   else if (again)
     qfs_settle_dirty(c);
-  qfs_op_node_poll(c);
+  QFS_ANNOUNCE(settled, c);
 }
 
 static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -62,28 +62,28 @@ static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     reply = NULL;
   else if (reply != NULL)
     peer->stats = reply->stats;
-  if (!c->settling || *id != c->settle_id) {
+  if (!c->settle.is_running || *id != c->settle.id) {
     qfs_settle_dirty(c);
     return;
   }
   if ((reply == NULL || c->view_stale) && !BROKEN(settle_despite_loss)) {
-    c->settling = FALSE; /* try again when the view has followed */
+    c->settle.is_running = FALSE; /* try again when the view has followed */
     qfs_settle_dirty(c);
     return;
   }
-  c->settle_waiting &= ~QFS_NODE_BIT(peer->index);
-  if (c->settle_waiting == 0 || BROKEN(settle_without_all))
+  c->settle.waiting &= ~QFS_NODE_BIT(peer->index);
+  if (c->settle.waiting == 0 || BROKEN(settle_without_all))
     settle_finish(c);
 }
 
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
-  QfsFlight *first = g_queue_peek_head(&c->flights);
-  *out_issued = c->n_issued - g_queue_get_length(&c->flights);
+  QfsFlight *first = g_queue_peek_head(&c->writes.under_way);
+  *out_issued = c->settle.n_issued - g_queue_get_length(&c->writes.under_way);
   return first != NULL && !BROKEN(settle_past_flights) ? first->seq - 1 : c->last_seq;
 }
 
 void qfs_settle_now(QfsCoordinator *c) {
-  c->settle_at_us = 0;
+  c->settle.at_us = 0;
   if (!c->view_known || !c->serving)
     return;
   if (!BROKEN(full_node_keeps_unsettled))
@@ -92,33 +92,33 @@ void qfs_settle_now(QfsCoordinator *c) {
    * is of S: nodes may remember a proposal that was given up and named them, and the next start may go by it;
    * then a mark that moved without them makes them look like older copies. */
   QfsNodeSet members = c->view.in_sync;
-  if (c->settling || !c->view_stable || c->view_stale || c->recovery != NULL || c->blocked ||
+  if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL || c->blocked ||
       (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
     qfs_settle_dirty(c);
     return;
   }
-  c->settling = TRUE;
-  c->settle_id++;
+  c->settle.is_running = TRUE;
+  c->settle.id++;
   qfs_garbage_round(c);
-  c->settle_mark = complete_mark(c, &c->n_issued_at_settle);
-  c->settle_told_next = c->settled;
-  c->settle_rested = qfs_rest_begin(c) ? c->rested : 0;
-  c->settle_waiting = members;
+  c->settle.mark = complete_mark(c, &c->settle.n_issued_at_start);
+  c->settle.told_next = c->settled;
+  c->settle.rested = qfs_rest_begin(c) ? c->rest.rested : 0;
+  c->settle.waiting = members;
   for (; members != 0; members &= members - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->mark = c->settle_mark;
+    message->mark = c->settle.mark;
     message->settled = c->settled;
-    message->rested = c->settle_rested;
-    qfs_rpc_send(c, peer, message, settle_reply, g_memdup2(&c->settle_id, sizeof c->settle_id));
+    message->rested = c->settle.rested;
+    qfs_rpc_send(c, peer, message, settle_reply, g_memdup2(&c->settle.id, sizeof c->settle.id));
   }
 }
 
 void qfs_settle_tick(QfsCoordinator *c, gint64 now_us) {
-  if (c->settle_at_us != 0 && now_us >= c->settle_at_us)
+  if (c->settle.at_us != 0 && now_us >= c->settle.at_us)
     qfs_settle_now(c);
-  else if (c->settle_at_us != 0)
-    qfs_wake_at(c, c->settle_at_us);
+  else if (c->settle.at_us != 0)
+    qfs_wake_at(c, c->settle.at_us);
 }
 
 /* ---- the ceilings of the clock and of numbers ---- */

@@ -102,7 +102,7 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
 
 static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsFlight *intent, QfsNodeSet targets) {
   if (BROKEN(intent_carries_nothing) ||
-      (BROKEN(complete_intents_forgotten) && !g_ptr_array_find(c->intents, intent, NULL)))
+      (BROKEN(complete_intents_forgotten) && !g_ptr_array_find(c->writes.intents, intent, NULL)))
     return FALSE;
   return (targets & ~intent->acked) != 0;
 }
@@ -114,7 +114,7 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
   Carrier carrier = {message->records, message->records->len, NULL};
   for (guint i = 0; i < carrier.n_own; i++) {
     const QfsRecord *own = message->records->pdata[i];
-    const GPtrArray *earlier = g_hash_table_lookup(c->intents_of, own->key);
+    const GPtrArray *earlier = g_hash_table_lookup(c->writes.intents_of, own->key);
     for (guint k = 0; earlier != NULL && k < earlier->len; k++)
       if (is_to_be_carried(c, earlier->pdata[k], targets))
         carry_records(&carrier, ((const QfsFlight *)earlier->pdata[k])->message->records);

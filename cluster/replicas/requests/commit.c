@@ -56,7 +56,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   for (guint i = 0; i < txn->n_writes; i++) {
     qfs_directory_note(c, txn->writes[i].record);
     qfs_key_acked(c, qfs_transaction_key(t, i), txn->writes[i].record);
-    qfs_mends_look_again(c, txn->writes[i].record->key);
+    QFS_ANNOUNCE(key_changed, c, txn->writes[i].record->key);
   }
   qfs_commit_answer(t);
   qfs_op_release(c, t->op);

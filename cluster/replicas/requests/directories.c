@@ -10,15 +10,15 @@
 static gpointer by_number(guint64 number) { return (gpointer)(gsize)number; }
 
 void qfs_directories_init(QfsCoordinator *c) {
-  c->places = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-  c->creating = g_hash_table_new(NULL, NULL);
-  c->removing = g_hash_table_new(NULL, NULL);
+  c->directories.places = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+  c->directories.creating = g_hash_table_new(NULL, NULL);
+  c->directories.removing = g_hash_table_new(NULL, NULL);
 }
 
 void qfs_directories_clear(QfsCoordinator *c) {
-  g_hash_table_unref(c->places);
-  g_hash_table_unref(c->creating);
-  g_hash_table_unref(c->removing);
+  g_hash_table_unref(c->directories.places);
+  g_hash_table_unref(c->directories.creating);
+  g_hash_table_unref(c->directories.removing);
 }
 
 /* ---- where they are ---- */
@@ -36,12 +36,12 @@ typedef struct {
 void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record) {
   if (record->kind != QFS_KIND_DIRECTORY || record->number == 0)
     return;
-  const char *known = g_hash_table_lookup(c->places, by_number(record->number));
+  const char *known = g_hash_table_lookup(c->directories.places, by_number(record->number));
   if (known != NULL && strcmp(known, record->key) == 0)
     return;
-  if (g_hash_table_size(c->places) >= PLACES_MAX)
-    g_hash_table_remove_all(c->places);
-  g_hash_table_insert(c->places, by_number(record->number), g_strdup(record->key));
+  if (g_hash_table_size(c->directories.places) >= PLACES_MAX)
+    g_hash_table_remove_all(c->directories.places);
+  g_hash_table_insert(c->directories.places, by_number(record->number), g_strdup(record->key));
 }
 
 static void end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *record) {
@@ -54,7 +54,7 @@ static void end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *
 }
 
 static const char *last_place(const QfsCoordinator *c, const Search *search) {
-  return search->number == QFS_ROOT_NUMBER ? "" : g_hash_table_lookup(c->places, by_number(search->number));
+  return search->number == QFS_ROOT_NUMBER ? "" : g_hash_table_lookup(c->directories.places, by_number(search->number));
 }
 
 static gboolean is_wanted(const Search *search, const QfsRecord *record) {
@@ -73,7 +73,7 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
     return;
   }
   if (search->place != NULL && g_strcmp0(last_place(c, search), search->place) == 0)
-    g_hash_table_remove(c->places, by_number(search->number)); /* it is not there any more */
+    g_hash_table_remove(c->directories.places, by_number(search->number)); /* it is not there any more */
   g_clear_pointer(&search->place, g_free);
   next_key(c, search);
 }
@@ -139,35 +139,35 @@ static void count(GHashTable *table, guint64 number, int change) {
 gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
   if (claims->creating_in != 0)
     return TRUE;
-  if (g_hash_table_contains(c->removing, by_number(number)) && !BROKEN(rmdir_races))
+  if (g_hash_table_contains(c->directories.removing, by_number(number)) && !BROKEN(rmdir_races))
     return FALSE;
-  count(c->creating, number, +1);
+  count(c->directories.creating, number, +1);
   claims->creating_in = number;
   return TRUE;
 }
 
 gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
   if (claims->removing == 0) {
-    count(c->removing, number, +1);
+    count(c->directories.removing, number, +1);
     claims->removing = number;
   }
-  return !g_hash_table_contains(c->creating, by_number(number)) || BROKEN(rmdir_races);
+  return !g_hash_table_contains(c->directories.creating, by_number(number)) || BROKEN(rmdir_races);
 }
 
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims) {
-  if (c->moving == NULL || BROKEN(directories_moved_together))
-    c->moving = claims;
-  return c->moving == claims;
+  if (c->directories.moving == NULL || BROKEN(directories_moved_together))
+    c->directories.moving = claims;
+  return c->directories.moving == claims;
 }
 
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
   if (claims->creating_in != 0)
-    count(c->creating, claims->creating_in, -1);
+    count(c->directories.creating, claims->creating_in, -1);
   if (claims->removing != 0)
-    count(c->removing, claims->removing, -1);
+    count(c->directories.removing, claims->removing, -1);
   *claims = (QfsClaims){0};
-  if (c->moving == claims)
-    c->moving = NULL;
+  if (c->directories.moving == claims)
+    c->directories.moving = NULL;
 }
 
 /* ---- for people ---- */
@@ -176,7 +176,7 @@ static const char *place_of(guint64 number, gconstpointer places) {
   return g_hash_table_lookup((GHashTable *)places, by_number(number));
 }
 
-char *qfs_key_path(const QfsCoordinator *c, const char *key) { return qfs_key_spell(key, place_of, c->places); }
+char *qfs_key_path(const QfsCoordinator *c, const char *key) { return qfs_key_spell(key, place_of, c->directories.places); }
 
 typedef struct {
   char *key;

@@ -180,7 +180,7 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
     page->status = read->status;
     if (read->bad != NULL && c->peer[read->node].state == PEER_TRUSTED &&
         c->peer[read->node].incarnation == read->incarnation) {
-      qfs_mend_bad_row(c, &c->peer[read->node], read->bad, FALSE, read->reason);
+      QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
       page->mending = TRUE;
     } else if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED &&
         qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(read->node)))
@@ -202,20 +202,16 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
   page_start(c, page);
 }
 
-QfsNodeSet qfs_listable(const QfsCoordinator *c) {
-  return c->serving ? qfs_peers_in(c, PEER_TRUSTED) & c->view.in_sync & c->view.base : 0;
-}
-
 static void page_again(QfsCoordinator *c, gpointer data) { page_start(c, data); }
 
 static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_mute(c);
   guint base = qfs_set_size(c->view.base),
         need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_too_few);
-  if (qfs_set_size(trusted) < need && page->mending && !g_queue_is_empty(&c->mends)) {
+  if (qfs_set_size(trusted) < need && page->mending && !g_queue_is_empty(&c->repair.queue)) {
     page->mending = FALSE;
     page->failed = 0;
-    qfs_waiters_add(&c->mend_waiters, page_again, page); /* the others do not suffice */
+    qfs_waiters_add(&c->repair.waiters, page_again, page); /* the others do not suffice */
     return;
   }
   const gboolean given_up = page->op != NULL && page->op->dead;

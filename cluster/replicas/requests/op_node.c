@@ -88,7 +88,7 @@ static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer
                       now_us > op->deadline_us - QFS_NODE_PATIENCE * patience_us + patience_us;
   if (qfs_is_settled(c) || hopeless)
     return TRUE;
-  if (!c->settling)
+  if (!c->settle.is_running)
     qfs_settle_now(c);
   return FALSE;
 }
@@ -194,7 +194,7 @@ static void sync_step(QfsCoordinator *c, QfsOp *op);
 
 static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
   guint quorum = qfs_write_quorum(qfs_replicas(c));
-  if (c->awake && !qfs_rest_has_ended(c, TRUE))
+  if (c->rest.awake && !qfs_rest_has_ended(c, TRUE))
     return FALSE;
   for (guint i = 0; i < sync->lagging->len; i++) {
     const Lagging *lag = &g_array_index(sync->lagging, Lagging, i);
@@ -244,7 +244,7 @@ static gboolean concerns(const Sync *sync, const QfsFlight *flight) {
  * complete only those holders count that had acknowledged before the barrier was sent. */
 static void note_lagging(QfsCoordinator *c, Sync *sync) {
   sync->lagging = g_array_new(FALSE, FALSE, sizeof(Lagging));
-  for (GList *link = c->flights.head; link != NULL; link = link->next) {
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     QfsFlight *flight = link->data;
     if (!flight->quorum || !concerns(sync, flight))
       continue;
@@ -276,13 +276,13 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   note_lagging(c, sync);
   sync->op = qfs_op_ref(op);
   sync->epoch = c->view.epoch;
-  if (c->awake && !qfs_rest_has_ended(c, TRUE)) /* a majority is to know that there is something */
+  if (c->rest.awake && !qfs_rest_has_ended(c, TRUE)) /* a majority is to know that there is something */
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->woken = c->woken;
+    message->woken = c->rest.woken;
     qfs_rpc_send(c, peer, message, sync_reply, sync);
   }
 }

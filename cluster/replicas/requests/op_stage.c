@@ -9,7 +9,7 @@ typedef struct {
 static void abandon(QfsCoordinator *c, const Stage *stage) {
   if (stage->is_new)
     qfs_object_unstage(c, stage->object);
-  qfs_reclaim_want(c);
+  QFS_ANNOUNCE(chunks_orphaned, c);
 }
 
 static void on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
@@ -57,7 +57,7 @@ void qfs_op_stage(QfsCoordinator *c, QfsRequest *request) {
   Stage *stage = op->extra = g_new(Stage, 1);
   op->extra_free = g_free;
   stage->is_new = qfs_object_is_none(request->object);
-  stage->object = stage->is_new ? (QfsObjectId){key->hash, ++c->next_object} : request->object;
+  stage->object = stage->is_new ? (QfsObjectId){key->hash, ++c->chunks.next_object} : request->object;
   qfs_wake_at(c, op->deadline_us);
   stage_step(c, op);
 }

@@ -20,14 +20,14 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   } else if (qfs_object_is_none(record->object) || newest >= number) {
     if (newest >= number) /* no store gives such numbers: somebody wrote to the nodes' files */
       qfs_plan_relayout(txn->plan, base);
-    record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->next_object};
+    record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->chunks.next_object};
     record->spans = qfs_spans_new(0, number);
   } else {
     /* Between the base's newest rows and these there may be rows of an unfinished write. */
-    g_autoptr(GBytes) merged = qfs_spans_merge(former, BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->reclaimed);
+    g_autoptr(GBytes) merged = qfs_spans_merge(former, BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven);
     const gboolean has_no_gap = BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
     record->spans = has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
-    qfs_reclaim_note_spans(c, record->spans);
+    QFS_ANNOUNCE(spans_grew, c, record->spans);
   }
 }
 
@@ -52,7 +52,7 @@ void qfs_chunks_retire(QfsTransaction *t) {
 
 void qfs_chunks_close(QfsTransaction *t) {
   if (t->chunks.rows != NULL && t->op->sent)
-    t->c->open_writes--;
+    t->c->chunks.open_writes--;
   g_clear_pointer(&t->chunks.rows, g_ptr_array_unref);
 }
 
@@ -108,7 +108,7 @@ static void send_chunks(QfsTransaction *t) {
   GPtrArray *rows = t->chunks.rows;
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
-  t->c->open_writes++;
+  t->c->chunks.open_writes++;
   t->chunks.unanswered = (rows->len + CHUNKS_PER_MESSAGE - 1) / CHUNKS_PER_MESSAGE;
   for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
     const guint end = MIN(rows->len, from + CHUNKS_PER_MESSAGE);

@@ -1,0 +1,22 @@
+/* listeners.c - see listeners.h. */
+#include "cluster/replicas/coordinator_private.h"
+
+const QfsListenerTable qfs_listeners = {
+    .keys_reassigned = {qfs_catchup_restart_all},
+    .layout_ends = {qfs_mover_stop},
+    .node_in_sync = {qfs_catchup_stop, qfs_scrub_after_return},
+    .view_installed = {qfs_recovery_view_done},
+    .holders_changed = {qfs_flights_revive, qfs_settle_dirty},
+    .writes_may_go_on = {qfs_flights_dispatch},
+    .node_lost = {qfs_reads_peer_lost, qfs_flights_forget_peer, qfs_rest_forget_peer, qfs_recovery_peer_changed},
+    .node_evicted = {qfs_scrub_after_loss, qfs_writes_uncertain},
+    .losses_accepted = {qfs_scrub_after_loss},
+    .settled = {qfs_op_node_poll},
+    .chunks_orphaned = {qfs_reclaim_want},
+    .chunks_uncertain = {qfs_reclaim_unprove},
+    .bad_row = {qfs_mend_bad_row},
+    .chunk_missing = {qfs_mend_missing},
+    .write_sent = {qfs_reclaim_note_flight},
+    .spans_grew = {qfs_reclaim_note_spans},
+    .key_changed = {qfs_mends_look_again},
+};
