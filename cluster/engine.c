@@ -8,13 +8,13 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
     return;
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     g_free(status->node[i].reason);
-    g_free(status->node[i].aside);
+    g_free(status->node[i].quarantine);
     g_free(status->node[i].dir);
   }
   g_strfreev(status->lost_names);
   g_free(status->store_dir);
   g_free(status->store_fault);
-  g_free(status->purge_waits_for);
+  g_free(status->tombstone_gc_waits_for);
   g_free(status->waits_for);
   g_free(status->resize_waits_for);
   g_free(status);

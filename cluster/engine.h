@@ -2,7 +2,7 @@
  *
  * Owns: the set of operations that every engine offers. Two engines: the embedded cluster
  * (qfs_engine_open_embedded) and, later, etcd.
- * Threading: any thread may call anything except close. submit never blocks on nodes (unless request->lend allows it
+ * Threading: any thread may call anything except close. submit never blocks on nodes (unless request->run_inline allows it
  * to do their work): it returns when the request is answered or queued; a hot get is answered inside submit by the calling thread.
  * Nothing here calls `done` with a lock held.
  */
@@ -50,10 +50,10 @@ typedef struct {
   QfsRows read, to_read;       /* ... of the others' replicas, first chunks; 0: it has not begun, or is done */
   gint64 left_s;               /* ... seconds that it will take, about; -1: it cannot be told */
   char *reason;                /* for FAILED, else NULL */
-  char *aside;                 /* why a damaged replica lies beside its present one; NULL: none does */
+  char *quarantine;                 /* why a damaged replica lies beside its present one; NULL: none does */
   char *dir;
   gboolean in_sync;
-  gboolean is_full;            /* its disk had no room for new values, at its last report */
+  gboolean is_full;            /* its disk had no space for new values, at its last report */
   gboolean is_nearly_full;     /* ... none for long writes */
   guint64 lag;                 /* operations sent and not yet acknowledged */
   gint64 behind;               /* keys of which it lacks the newest version, QFS_BEHIND_MAX at most; -1: it is not known */
@@ -72,15 +72,15 @@ typedef struct {
   guint64 hedged;              /* direct reads that were sent to another node because one was late */
   guint64 written_back;        /* versions that a read found at too few nodes and wrote to a majority */
   guint64 bad_records, bad_chunks;       /* rows that did not match their checksum */
-  guint64 mended_records, mended_chunks; /* rows that were replaced by a good copy, or taken away;
+  guint64 repaired_records, repaired_chunks; /* rows that were replaced by a good copy, or taken away;
                                           * those of replicas that were rebuilt because of damage as well */
   guint64 lost_rows;           /* bad rows for which there was no good copy */
-  guint64 set_aside;           /* replicas that could not be used and were kept under another name */
+  guint64 quarantined;           /* replicas that could not be used and were kept under another name */
   guint64 rebuilt;             /* replicas that were found unusable and wiped, to be copied anew */
   guint64 lost_values;         /* removed because their data was only at evicted nodes */
   guint64 remade_directories;  /* that were lost, and made anew for what is in them */
   guint64 copied_records, copied_chunks; /* to nodes that caught up or took over */
-  guint64 tidied;              /* rows removed from nodes that do not own them */
+  guint64 strays_removed;              /* rows removed from nodes that do not own them */
 } QfsEngineCounters;
 
 typedef struct {
@@ -101,10 +101,10 @@ typedef struct {
   guint wanted_nodes, wanted_replicas;
   guint resize_progress;       /* percent of the step under way */
   char *resize_waits_for;      /* NULL: it goes on */
-  gboolean purge_running;      /* or asked for and waiting; reclaiming by command, too */
-  char *purge_waits_for;       /* collecting tombstones waits for this; NULL: for nothing but its time */
-  gint64 purge_last_ms;        /* wall clock of the end of the last run; 0: none yet */
-  guint64 purge_last_removed;  /* tombstones that it collected */
+  gboolean tombstone_gc_running;      /* or asked for and waiting; reclaiming by command, too */
+  char *tombstone_gc_waits_for;       /* collecting tombstones waits for this; NULL: for nothing but its time */
+  gint64 tombstone_gc_last_ms;        /* wall clock of the end of the last run; 0: none yet */
+  guint64 tombstone_gc_last_removed;  /* tombstones that it collected */
   gboolean scrub_running;      /* or waiting */
   gboolean scrub_wanted;       /* by command */
   gboolean scrub_verifies;     /* it reads all data (scrub), or only compares versions (repair) */
@@ -114,12 +114,12 @@ typedef struct {
   gint64 scrub_last_ms;        /* wall clock of the end of the last one; 0: none yet */
   gint64 scrubbed_ms;          /* the same of the last scrub, also of earlier mounts */
   gboolean scrub_last_verified;
-  guint64 scrub_last_bad, scrub_last_mended; /* rows that it found bad; that were mended meanwhile */
+  guint64 scrub_last_bad, scrub_last_repaired; /* rows that it found bad; that were repaired meanwhile */
   guint64 scrub_last_lost;     /* for which there is no good copy */
   guint lost_files;            /* files with data of which no good copy is left */
   char **lost_names;           /* their paths, as far as these are known; NULL: not told */
-  guint64 reclaim_last_removed; /* chunk rows that the last run of reclaiming discarded */
-  guint64 reclaim_runs;        /* that looked at all chunk rows and are settled, since the start */
+  guint64 chunk_gc_last_removed; /* chunk rows that the last run of reclaiming discarded */
+  guint64 chunk_gc_runs;        /* that looked at all chunk rows and are settled, since the start */
   char store[37];
   char *store_dir;             /* NULL in an engine without */
   QfsNodeSet given_up;         /* data may have been lost for good when these were, and nobody has seen that yet */
@@ -132,8 +132,8 @@ typedef struct QfsEngine QfsEngine;
 
 typedef struct {
   void (*submit)(QfsEngine *engine, QfsRequest *request);
-  /* Nodes go on with what the calling thread submitted with QFS_LEND_GATHER, mostly in this thread. NULL in an engine that
-   * does not gather. */
+  /* Nodes go on with what the calling thread submitted with QFS_INLINE_BATCH, mostly in this thread. NULL in an engine that
+   * does not batch. */
   void (*release)(QfsEngine *engine);
   /* A snapshot that touches no replica and never blocks on one; free with qfs_engine_status_free. */
   QfsEngineStatus *(*status)(QfsEngine *engine);
@@ -159,7 +159,7 @@ typedef struct {
   QfsNodeSet (*holders)(QfsEngine *engine, const char *key);
   /* A number to compare with an earlier one: while it stays the same, an answer to a GET that was asked for under it, and
    * to whose key no change was told since (`watch`, QfsEngineWatch, own requests), is what a GET would still answer. 0, or NULL in an engine without: ask. Never blocks. */
-  guint64 (*stand)(QfsEngine *engine);
+  guint64 (*validity)(QfsEngine *engine);
   /* A number for a file that is about to be made (QfsRequest.number), never given before; 0: none can be had now. */
   guint64 (*number)(QfsEngine *engine);
   /* Somebody has seen what status.given_up tells: it is told no more. NULL in an engine without. */
@@ -214,8 +214,8 @@ static inline void qfs_engine_discard(QfsEngine *engine, QfsObjectId object) {
   engine->ops->discard(engine, object);
 }
 static inline guint64 qfs_engine_number(QfsEngine *engine) { return engine->ops->number(engine); }
-static inline guint64 qfs_engine_stand(QfsEngine *engine) {
-  return engine->ops->stand != NULL ? engine->ops->stand(engine) : 0;
+static inline guint64 qfs_engine_validity(QfsEngine *engine) {
+  return engine->ops->validity != NULL ? engine->ops->validity(engine) : 0;
 }
 static inline gboolean qfs_engine_close(QfsEngine *engine, guint timeout_ms) {
   return engine->ops->close(engine, timeout_ms);

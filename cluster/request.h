@@ -52,7 +52,7 @@ typedef enum {
    * the file; its key stays while it has names. From then on a GET of any of its names answers with it, WRITE and
    * SETATTR change it, REMOVE and a RENAME over a name take one name away, and the file goes with the last one. */
   QFS_REQUEST_LINK,
-  /* Everything acknowledged so far for `key` (NULL: for all keys) is on stable storage on W replicas. */
+  /* Everything acknowledged so far for `key` (NULL: for all keys) is on stable storage on a write quorum. */
   QFS_REQUEST_SYNC,
   /* Applies `action` to node `node`. QFS_NODE_DOWN settles first. Where writes would be
    * refused without the node it waits for those that are catching up; QFS_BUSY when there are none, or that takes long. Ends when done (UP: when opened;
@@ -62,7 +62,7 @@ typedef enum {
   /* Asks for a collection of tombstones of any age, as soon as it is possible; ends at once. The status of the
    * engine tells how it goes. */
   QFS_REQUEST_GC,
-  /* Asks for a comparison of all holders of all keys, whose differences are mended; with QFS_SCRUB_VERIFY all
+  /* Asks for a comparison of all holders of all keys, whose differences are repaired; with QFS_SCRUB_VERIFY all
    * data is read and verified, too. Ends at once, like GC. */
   QFS_REQUEST_SCRUB,
 } QfsRequestType;
@@ -88,7 +88,7 @@ enum {
   /* ZERO, or `data` in place: only as far as the value goes. If that leaves no byte of `data`, nothing changes. */
   QFS_WRITE_KEEP_SIZE = 1 << 12,
   QFS_WRITE_GROW = 1 << 13,     /* ... it is `offset` + `length` bytes long at least, and no byte changes */
-  QFS_WRITE_PROMISED = 1 << 15, /* the user was told that it is done: it takes room that is kept for such on full disks */
+  QFS_WRITE_PROMISED = 1 << 15, /* the user was told that it is done: it takes space that is kept for such on full disks */
   QFS_WRITE_ASK = 1 << 14,      /* nothing is written: QFS_OK if `may` says so */
 };
 
@@ -134,12 +134,12 @@ typedef enum { QFS_NODE_UP, QFS_NODE_DOWN, QFS_NODE_CRASH, QFS_NODE_EVICT } QfsN
 /* May submit carry out the short work of nodes in the calling thread before it returns? Handing it over costs more than
  * the work. */
 typedef enum {
-  QFS_LEND_NOTHING,
-  QFS_LEND_FOR_ANSWER, /* of as many as the answer needs: for a caller that waits for submit's return */
-  QFS_LEND_ALL,        /* the others' too, once the request was answered: for a thread that has nothing better to do then */
-  QFS_LEND_GATHER,     /* of all, but not before the thread calls qfs_engine_release, which it does soon; until then nodes that
+  QFS_INLINE_NOTHING,
+  QFS_INLINE_FOR_ANSWER, /* of as many as the answer needs: for a caller that waits for submit's return */
+  QFS_INLINE_ALL,        /* the others' too, once the request was answered: for a thread that has nothing better to do then */
+  QFS_INLINE_BATCH,     /* of all, but not before the thread calls qfs_engine_release, which it does soon; until then nodes that
                         * sleep are left asleep: for one that has more to submit at once. Set it in the thread that submits */
-} QfsLend;
+} QfsInline;
 
 typedef struct QfsRequest QfsRequest;
 /* May the requester do this? `above`: the records of the directories from that of the key to the root; `file`: what is there
@@ -161,7 +161,7 @@ struct QfsRequest {
   char *keep;           /* REMOVE, RENAME: a key of the store's own, not used before: what loses its last name, and is no
                          * directory, goes there, in the same step */
   guint flags;
-  QfsLend lend;
+  QfsInline run_inline;
   guint mask;
   guint limit;
   guint64 number;       /* GET; WRITE CREATE, CREATE: of the file that is made, by qfs_engine_number; 0: a new one. SETATTR: of

@@ -1,5 +1,5 @@
 /* status.h - how a request ended. errno exists only in fs/util/errno_map.c.
- * "Certainly not applied" and "outcome unknown" are different values on purpose (DESIGN 1.7, 5). */
+ * "Certainly not applied" and "outcome unknown" are different values on purpose. */
 #pragma once
 
 #include <glib.h>
@@ -14,7 +14,7 @@ typedef enum {
   QFS_STALE,          /* compare-and-swap: the stored timestamp is another one; or the version read is gone */
   QFS_NO_QUORUM,      /* refused before anything was sent: certainly not applied */
   QFS_UNKNOWN,        /* deadline passed or replicas disagree: may or may not have been applied */
-  QFS_IO,             /* checksum or storage failure that no replica can mend */
+  QFS_IO,             /* checksum or storage failure that no replica can repair */
   QFS_NO_SPACE,       /* the disks of a majority are full; not applied */
   QFS_NAME_TOO_LONG,
   QFS_TOO_BIG,

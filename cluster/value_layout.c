@@ -137,7 +137,7 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
   return plan;
 }
 
-/* A value that got longer by a hole must not leave room for a tail beyond the limit: it moves into chunks. */
+/* A value that got longer by a hole must not leave space for a tail beyond the limit: it moves into chunks. */
 static void extend_by_hole(QfsPlan *plan, const QfsRecord *base) {
   guint64 base_end = base->tail_offset;
   if (plan->size <= base->attr.size || plan->size - base_end <= QFS_INLINE_MAX)

@@ -66,7 +66,7 @@ static void root_created(QfsRequest *request, gpointer user_data) {
   g_mutex_lock(&fs->lock);
   fs->root_stored = ok;
   if (request->status == QFS_OK && qfs_record_exists(request->record))
-    qfs_inode_learn_locked(fs, fs->root, request->record, QFS_KNOWN_ALL, fs->doubts);
+    qfs_inode_learn_locked(fs, fs->root, request->record, QFS_KNOWN_ALL, fs->generation);
   g_mutex_unlock(&fs->lock);
   if (!ok && !g_atomic_int_get(&fs->closing))
     qfs_timer_add(fs->timer, g_get_monotonic_time() + G_USEC_PER_SEC, ensure_root_again, fs);
@@ -87,7 +87,7 @@ static void load_root(QfsFs *fs) {
   submit_and_wait(fs, request);
   if (request->status == QFS_OK) {
     fs->root_stored = TRUE;
-    qfs_inode_learn_locked(fs, fs->root, request->record, QFS_KNOWN_ALL, fs->doubts);
+    qfs_inode_learn_locked(fs, fs->root, request->record, QFS_KNOWN_ALL, fs->generation);
     qfs_fs_request_end(fs, request);
     return;
   }

@@ -1,6 +1,6 @@
 /* fs.h - the store as a mounted filesystem.
  *
- * Owns: the FUSE session, the kernel's view (inodes, handles, caches) and their rules (DESIGN 4).
+ * Owns: the FUSE session, the kernel's view (inodes, handles, caches) and their rules.
  * Leaves to others: opening and closing the engine, options, daemonizing, signals (main.c), what
  * the files below .quorumfs say (control.c).
  *

@@ -49,7 +49,7 @@ typedef enum {
 
 #define QFS_NODES_MAX 64
 #define QFS_VIEW_SETS_MAX 64
-#define QFS_VIEW_PASSED_MAX 16
+#define QFS_PARTIAL_STARTS_MAX 16
 /* Left marks that are no operations. What the node holds is not to be believed. */
 #define QFS_MARK_UNUSABLE G_MAXUINT64
 /* The same, and the operator has accepted the loss of what only that node held. */
@@ -58,8 +58,8 @@ typedef enum {
 #define QFS_MARK_FILLING(epoch) (G_GUINT64_CONSTANT(1) << 63 | (epoch))
 /* Beside a mark: N or K changed meanwhile, so that it may lack keys from before the mark, too. */
 #define QFS_MARK_INCOMPLETE (G_GUINT64_CONSTANT(1) << 62)
-/* QfsView.tidy: nowhere else are rows at all. */
-#define QFS_TIDY_ALL G_MAXUINT64
+/* QfsView.no_strays_up_to: nowhere else are rows at all. */
+#define QFS_NO_STRAYS G_MAXUINT64
 typedef guint64 QfsNodeSet; /* bit i-1 stands for node i */
 
 /* An in-sync set and the number of replicas of its time: together they say who held a key. */
@@ -75,7 +75,7 @@ typedef struct {
   guint64 n_sets;
   QfsNodeSet seen;               /* nodes that it met */
   QfsNodeSet given_up;           /* what only these had is lost by decision */
-} QfsViewPassed;
+} QfsPartialStart;
 
 /* Configuration and membership that a majority of nodes remembers; see cluster/replicas/membership/view.h for meaning. */
 typedef struct {
@@ -84,16 +84,16 @@ typedef struct {
   guint32 replicas;              /* K */
   guint32 former_nodes;          /* N before it: a majority of those must know of the change, too; 0: no change */
   guint64 epoch;
-  QfsNodeSet in_sync;            /* S */
-  QfsNodeSet base;               /* B: the set for which in-sync nodes hold everything */
-  guint64 left_mark[QFS_NODES_MAX];     /* node i-1: settled mark when it left S; or as above */
+  QfsNodeSet in_sync;            /* nodes that have all that was acknowledged */
+  QfsNodeSet base;               /* the set for which in-sync nodes hold everything */
+  guint64 left_mark[QFS_NODES_MAX];     /* node i-1: settled mark when it left the in-sync set; or as above */
   guint64 generation[QFS_NODES_MAX];    /* least generation that node i-1's file shows */
   guint32 n_unsettled;           /* sets of the epochs since the settled mark, without repeats */
   QfsViewSet unsettled[QFS_VIEW_SETS_MAX];
-  guint64 tidy;                  /* of operations up to here only a key's owners have rows; or QFS_TIDY_ALL */
-  guint64 void_below;            /* of operations below this only what members of S have counts */
-  guint32 n_passed;              /* starts since then that met too few nodes to say so of all keys, in their order */
-  QfsViewPassed passed[QFS_VIEW_PASSED_MAX];
+  guint64 no_strays_up_to;                  /* of operations up to here only a key's owners have rows; or QFS_NO_STRAYS */
+  guint64 void_below;            /* of operations below this only what in-sync nodes have counts */
+  guint32 n_partial_starts;              /* starts since then that met too few nodes to say so of all keys, in their order */
+  QfsPartialStart partial_starts[QFS_PARTIAL_STARTS_MAX];
 } QfsView;
 
 /* Durable facts of one node beside its data. */
@@ -146,7 +146,7 @@ typedef struct {
   guint64 disk_total, disk_free; /* bytes of the file system that holds it, free to this user */
   guint64 disk_reserved;         /* ... and free to root alone */
   guint64 disk_files, disk_files_free;
-  gboolean is_aside_gone; /* no damaged replica lies beside it, or not any more */
+  gboolean is_quarantine_gone; /* no damaged replica lies beside it, or not any more */
 } QfsReplicaStats;
 
 /* A row that does not match its checksum. What names it is as it is stored, and may be damaged, too, unless the
@@ -234,15 +234,15 @@ typedef struct {
   gboolean (*record_print)(QfsReplica *self, const char *key, guint64 *out_print, GError **error);
   /* The row goes if it is still the one of `print`, and `record`, unless it is NULL, takes its place. *out_done:
    * it was. A row that is bad never says which version it was: so a late request must not take a later one. */
-  gboolean (*record_mend)(QfsReplica *self, const char *key, guint64 print, const QfsRecord *record,
+  gboolean (*record_repair)(QfsReplica *self, const char *key, guint64 print, const QfsRecord *record,
                           gboolean *out_done, GError **error);
 
   /* The same of the chunk row with exactly this object, index and version. chunk_exact: its data, verified; *out_chunk
-   * NULL: there is none. chunk_mend with `print` 0: there is no row, and `chunk` takes the empty place. A lost chunk takes
+   * NULL: there is none. chunk_repair with `print` 0: there is no row, and `chunk` takes the empty place. A lost chunk takes
    * the place of a bad row, too. */
   gboolean (*chunk_exact)(QfsReplica *self, const QfsChunk *id, QfsChunk **out_chunk, GError **error);
   gboolean (*chunk_print)(QfsReplica *self, const QfsChunk *id, guint64 *out_print, GError **error);
-  gboolean (*chunk_mend)(QfsReplica *self, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
+  gboolean (*chunk_repair)(QfsReplica *self, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
                          gboolean *out_done, GError **error);
   /* Chunk rows after `after` (NULL: from the first) up to `until` (NULL: to the last) in (object, index, version)
    * order, at most `limit`; bad ones go to `bad`. Without `whole` data is left out and not verified. */
@@ -265,13 +265,13 @@ typedef struct {
   gboolean (*wipe)(QfsReplica *self, GError **error);
 
   /* Moves the log into the file when it grew, or, with `everything` or on a disk with little
-   * room, all that readers let go of; cheap to call often, outside transactions. */
+   * space, all that readers let go of; cheap to call often, outside transactions. */
   gboolean (*checkpoint)(QfsReplica *self, gboolean everything, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
   /* What a writer knows of its file; borrowed, NULL: nothing. */
   QfsFileWatch *(*watch)(QfsReplica *self);
-  /* Deletes what was set aside in the replica's directory, to make room. TRUE: there was some. */
-  gboolean (*discard_aside)(QfsReplica *self);
+  /* Deletes what was quarantined in the replica's directory, to make space. TRUE: there was some. */
+  gboolean (*discard_quarantine)(QfsReplica *self);
 } QfsReplicaOps;
 
 struct QfsReplica {

@@ -42,7 +42,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
     c->peer[i].index = i;
   c->rpc.by_cookie = g_hash_table_new(g_int64_hash, g_int64_equal);
   c->keys = g_hash_table_new(g_str_hash, g_str_equal);
-  qfs_recent_init(c);
+  qfs_record_cache_init(c);
   qfs_directories_init(c);
   c->writes.intents = g_ptr_array_new();
   c->writes.intents_of = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
@@ -78,11 +78,11 @@ void qfs_coordinator_free(QfsCoordinator *c) {
         c->env->complete(c->env, request);
     }
   }
-  /* What is still linked together (ops, flights, callbacks) dies with the process: it is owed to
+  /* What is still linked together (ops, writes, callbacks) dies with the process: it is owed to
    * nodes that will not answer any more. Only the containers are freed here. */
   g_hash_table_unref(c->rpc.by_cookie);
   g_hash_table_unref(c->keys);
-  qfs_recent_clear(c);
+  qfs_record_cache_clear(c);
   qfs_directories_clear(c);
   g_hash_table_unref(c->chunks.objects);
   g_ptr_array_unref(c->writes.intents);
@@ -90,14 +90,14 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->chunks.given_up);
   g_hash_table_unref(c->chunks.staged);
   qfs_reads_clear(c);
-  qfs_mends_clear(c);
+  qfs_repairs_clear(c);
   qfs_scrub_clear(c);
   qfs_waiters_clear(&c->repair.waiters);
   qfs_waiters_clear(&c->liveness.held_up);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     g_free(c->peer[i].reason);
-    g_free(c->peer[i].aside);
-    g_free(c->peer[i].aside_wanted);
+    g_free(c->peer[i].quarantine);
+    g_free(c->peer[i].quarantine_wanted);
     qfs_missed_forget(&c->peer[i]);
   }
   g_free(c->failure);
@@ -111,20 +111,20 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_view_evaluate(c);
     qfs_catchup_consider(c);
     qfs_resize_consider(c);
-    qfs_mover_consider(c);
-    qfs_tidy_consider(c);
-    if (c->joiner_lost && c->view_stable) { /* else the next view looks at all flights */
+    qfs_rebalance_consider(c);
+    qfs_strays_consider(c);
+    if (c->joiner_lost && c->view_stable) { /* else the next view looks at all writes */
       c->joiner_lost = FALSE;
-      qfs_flights_dispatch(c);
+      qfs_writes_dispatch(c);
     }
   }
   if (c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again)
-    qfs_purge_consider(c);
-  qfs_mends_consider(c);
+    qfs_tombstone_gc_consider(c);
+  qfs_repairs_consider(c);
   if (c->scrub != NULL || c->scrub_state.forced)
     qfs_scrub_consider(c);
   if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
-    qfs_reclaim_consider(c);
+    qfs_chunk_gc_consider(c);
   if (!g_queue_is_empty(&c->stalled))
     qfs_ops_resume(c);
   if (!g_queue_is_empty(&c->liveness.held_up))
@@ -197,16 +197,16 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_rpc_tick(c, now_us);
   qfs_liveness_tick(c, now_us);
   qfs_reads_tick(c, now_us);
-  qfs_flights_tick(c, now_us);
+  qfs_writes_tick(c, now_us);
   qfs_settle_tick(c, now_us);
   qfs_ops_tick(c, now_us);
   qfs_recovery_consider(c);
   qfs_catchup_consider(c);
-  qfs_mover_consider(c);
-  qfs_tidy_consider(c);
-  qfs_purge_consider(c);
+  qfs_rebalance_consider(c);
+  qfs_strays_consider(c);
+  qfs_tombstone_gc_consider(c);
   qfs_scrub_consider(c);
-  qfs_reclaim_consider(c);
+  qfs_chunk_gc_consider(c);
   qfs_after_event(c);
 }
 
@@ -246,21 +246,21 @@ static gboolean is_stranger(const QfsCoordinator *c, guint node) {
   return !qfs_set_has(sets, node);
 }
 
-static void want_aside(QfsPeer *peer, const char *reason) {
-  g_free(peer->aside_wanted);
-  peer->aside_wanted = g_strdup(reason);
+static void want_quarantine(QfsPeer *peer, const char *reason) {
+  g_free(peer->quarantine_wanted);
+  peer->quarantine_wanted = g_strdup(reason);
 }
 
-void qfs_peer_note_aside(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
-  g_free(peer->aside);
-  peer->aside = g_strdup(reply->aside);
-  peer->stats.is_aside_gone = FALSE; /* its last report was earlier */
+void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  g_free(peer->quarantine);
+  peer->quarantine = g_strdup(reply->quarantine);
+  peer->stats.is_quarantine_gone = FALSE; /* its last report was earlier */
   if (!reply->more)
     return;
-  g_clear_pointer(&peer->aside_wanted, g_free); /* it is empty now */
-  if (peer->aside_process != peer->process)
-    c->stat.set_aside++;
-  peer->aside_process = peer->process;
+  g_clear_pointer(&peer->quarantine_wanted, g_free); /* it is empty now */
+  if (peer->quarantine_process != peer->process)
+    c->stat.quarantined++;
+  peer->quarantine_process = peer->process;
 }
 
 void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer) {
@@ -284,7 +284,7 @@ void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer) {
     return;
   peer->rebuild = peer->restored = TRUE;
   if (is_damage)
-    want_aside(peer, objection);
+    want_quarantine(peer, objection);
   if (c->view.epoch != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: its replica can't be used, %s: it is rebuilt from its peers",
             peer->index, objection);
@@ -307,9 +307,9 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     return;
   }
   peer->meta = *reply->meta;
-  qfs_peer_note_aside(c, peer, reply);
-  if (!peer->meta.has_view) /* it is new: there is nothing to set aside */
-    g_clear_pointer(&peer->aside_wanted, g_free);
+  qfs_peer_note_quarantine(c, peer, reply);
+  if (!peer->meta.has_view) /* it is new: there is nothing to quarantined */
+    g_clear_pointer(&peer->quarantine_wanted, g_free);
   peer->stats = reply->stats;
   if (peer->meta.has_view && c->config.store[0] != '\0' &&
       strcmp(peer->meta.view.store, c->config.store) != 0) {
@@ -324,7 +324,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   qfs_rest_tell_woken(c, QFS_NODE_BIT(peer->index));
   if (c->view_known && !c->serving && peer->meta.has_view &&
       qfs_set_has(c->view.in_sync, peer->index)) { /* a member that came late */
-    if (!qfs_recovery_unites(c)) /* there it may be too new for who begins: degraded_start.c */
+    if (!qfs_recovery_is_degraded(c)) /* there it may be too new for who begins: degraded_start.c */
       c->settled = MAX(c->settled, peer->meta.settled);
     c->last_seq = MAX(c->last_seq, peer->meta.settled);
     c->clock.last = MAX(c->clock.last, peer->meta.ceiling);
@@ -380,7 +380,7 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
     return;
   char *copy = g_strdup(reason);
   if (rebuild)
-    want_aside(peer, reason);
+    want_quarantine(peer, reason);
   g_free(peer->reason);
   peer->reason = copy;
   peer->rebuild = peer->rebuild || rebuild;
@@ -399,9 +399,9 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   }
 }
 
-/* A node refuses it while it has room for everything else: replicated_write.c waits, mends are tried again. */
+/* A node refuses it while it has space for everything else: replicated_write.c waits, repairs are tried again. */
 static gboolean brings_data(QfsMessageType type) {
-  return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_MEND;
+  return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_REPAIR;
 }
 
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
@@ -423,7 +423,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
     return FALSE;
   default:
     if (reply->bad != NULL)
-      qfs_mend_bad_row(c, peer, reply->bad, TRUE, reply->reason);
+      qfs_repair_bad_row(c, peer, reply->bad, TRUE, reply->reason);
     else
       qfs_peer_fail(c, peer, reply->reason ? reply->reason : "storage failed", reply->corrupt);
     return FALSE;
@@ -461,10 +461,10 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
   if (!qfs_is_at_rest(c) && qfs_may_rest(c) && c->quorum && !c->blocked)
     return FALSE;
   return c->settle.told >= c->settled && !c->settle.is_running && !qfs_garbage_waits(c) &&
-         c->tombstone_gc.run == NULL && !c->tombstone_gc.again && (c->closing || !qfs_reclaim_is_due(c)) &&
+         c->tombstone_gc.run == NULL && !c->tombstone_gc.again && (c->closing || !qfs_chunk_gc_is_due(c)) &&
          qfs_peers_in(c, PEER_JOINING) == 0 &&
          (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
-         (c->closing || (!qfs_mover_is_due(c) && !qfs_tidy_is_due(c) && qfs_resize_is_over(c)));
+         (c->closing || (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));
 }
 
 const char *qfs_coordinator_failure(const QfsCoordinator *c) { return c->failure; }

@@ -5,14 +5,14 @@
  * catchup.c). Leaves to others: threads and queues (env), durable state (node.c, storage/).
  *
  * Invariants (numbers are cited by assertions)
- *  C1. An operation is acknowledged only when W of the key's holders H(key, S) have it, S being the
+ *  C1. An operation is acknowledged only when a write quorum of the key's holders has it, by the
  *      in-sync set of a view that a majority of the nodes has on stable storage.
  *  C2. A version is sent only when it wins over every version of its key acknowledged or in flight.
  *      So per key the order of sequence numbers is the order of versions.
  *  C3. A get returns an acknowledged version that was the newest at some moment between its start and its
  *      end: read from an in-sync holder with nothing in flight for the key before and after the read,
  *      or from memory.
- *  C4. What was sent to a node is driven to completion on W holders, even after its requester was told
+ *  C4. What was sent to a node is driven to completion on a write quorum, even after its requester was told
  *      QFS_UNKNOWN; nothing else on that key is answered before.
  *  C5. The settled mark passes an operation only when all in-sync holders have it on stable storage.
  *  C6. While something acknowledged is not settled a majority of the nodes knows that there is something (rest.c): only where
@@ -37,8 +37,8 @@ typedef struct {
   guint timeout_ms;
   guint64 size_max;         /* bytes that the values may take, of one copy each: quota.h; 0: any */
   guint tombstone_grace_s;  /* least age of a tombstone that is collected by schedule */
-  guint purge_period_s;     /* of that schedule */
-  gsize recent_bytes;       /* memory for versions that further writes will build on; 0: none are kept */
+  guint tombstone_gc_period_s;     /* of that schedule */
+  gsize record_cache_bytes;       /* memory for versions that further writes will build on; 0: none are kept */
   guint scrub_period_s;     /* everything is read and compared so often; 0: only by command */
   gint64 scrubbed_ms;       /* wall clock: when the last scrub ended; 0: none did */
   gboolean create;          /* the replicas are new: nothing to recover */
@@ -90,7 +90,7 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *coordinator);    /* noth
 void qfs_coordinator_status(const QfsCoordinator *coordinator, QfsEngineStatus *out);
 /* Changes whenever another answer than the last acknowledged version may have become right: a node came, went or was no
  * longer trusted, another view, keys that are not available. 0: not settled, so that nothing may be taken from memory. */
-guint64 qfs_coordinator_stand(const QfsCoordinator *coordinator);
+guint64 qfs_coordinator_validity(const QfsCoordinator *coordinator);
 /* An event, too: a file's number that was never given before; 0: none can be had now. */
 guint64 qfs_coordinator_number(QfsCoordinator *coordinator);
 /* Single answers of it, without its cost: of one node (DOWN where the store has no such node), the nodes in sync, N in
@@ -100,7 +100,7 @@ QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *coordinator);
 guint qfs_coordinator_nodes(const QfsCoordinator *coordinator);
 gboolean qfs_coordinator_is_recovering(const QfsCoordinator *coordinator);
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *coordinator);
-/* The nodes that must hold `key` now: H(key, S). For tests and xattrs. */
+/* The nodes that must hold `key` now. For tests and xattrs. */
 QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *coordinator, const char *key);
 QfsNodeSet qfs_coordinator_chunk_holders(const QfsCoordinator *coordinator, QfsObjectId object);
 /* The K nodes that own it when all are up. */

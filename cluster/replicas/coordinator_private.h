@@ -108,7 +108,7 @@ struct QfsCoordinator {
   QfsQuota quota;
 
   struct {
-    GQueue under_way;       /* QfsFlight by seq */
+    GQueue under_way;       /* QfsReplicatedWrite by seq */
     GQueue retained;        /* complete but not settled: sent again if their holders change */
     gsize bytes;            /* the payload of both */
     GPtrArray *intents;     /* those under way that are intents */
@@ -175,7 +175,7 @@ struct QfsCoordinator {
   /* ---- gc/ ---- */
 
   struct {
-    QfsPurge *run;
+    QfsTombstoneGc *run;
     gint64 at_us;         /* the next run by schedule */
     gboolean again;       /* a run is to begin in the new epoch that it asked for */
     gboolean wants_epoch; /* that epoch is not there yet */
@@ -187,7 +187,7 @@ struct QfsCoordinator {
   } tombstone_gc;
 
   struct {
-    QfsReclaim *run;
+    QfsChunkGc *run;
     gboolean wanted;
     gboolean forced;   /* by command, which waits for its end */
     guint64 seq;       /* the next run waits until this operation is settled */
@@ -203,12 +203,12 @@ struct QfsCoordinator {
   /* ---- rebalance/ ---- */
 
   struct {
-    QfsMover *run;
+    QfsRebalance *run;
     gint64 at_us; /* after a failure the next run begins no sooner */
   } rebalance;
 
   struct {
-    QfsTidy *run;
+    QfsStrayRemoval *run;
     guint64 done_epoch;     /* in which a run came to its end */
     guint64 removing_epoch; /* in which rows were last removed */
     gboolean are_expected;  /* the next view is to say that nodes may have strays */
@@ -222,9 +222,9 @@ struct QfsCoordinator {
   /* ---- repair/ ---- */
 
   struct {
-    GQueue queue;      /* QfsMend in the order in which they were found */
+    GQueue queue;      /* QfsRepair in the order in which they were found */
     guint running;
-    GQueue lost;       /* QfsMend without a good copy: looked at again, one by one */
+    GQueue lost;       /* QfsRepair without a good copy: looked at again, one by one */
     gint64 lost_at_us; /* the next of these then */
     GQueue waiters;    /* resumed when a repair has ended */
   } repair;

@@ -56,7 +56,7 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
       qfs_node_stats_are_nearly_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
   gboolean mute = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
   out->reason = g_strdup(mute ? silence(peer) : peer->reason);
-  out->aside = peer->stats.is_aside_gone ? NULL : g_strdup(peer->aside); /* who looked into it deletes it */
+  out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine); /* who looked into it deletes it */
   out->left_s = -1;
   if (peer->state == PEER_JOINING)
     qfs_catchup_status(c, peer, out);
@@ -70,7 +70,7 @@ guint qfs_coordinator_nodes(const QfsCoordinator *c) {
 
 gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) { return !c->serving || c->recovery != NULL; }
 
-guint64 qfs_coordinator_stand(const QfsCoordinator *c) {
+guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
   if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
     return 0;
   const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15); /* odd: different epochs, different products */
@@ -80,7 +80,7 @@ guint64 qfs_coordinator_stand(const QfsCoordinator *c) {
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) { return c->scrub_state.runs; }
 
 static void tell_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
-  g_autoptr(GPtrArray) files = qfs_mends_lost_files(c);
+  g_autoptr(GPtrArray) files = qfs_repairs_lost_files(c);
   out->lost_files = files->len;
   out->lost_names = g_new0(char *, files->len + 1);
   for (guint i = 0; i < files->len; i++)
@@ -111,12 +111,12 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->unsettled = c->settle.n_issued - MIN(c->settle.n_settled, c->settle.n_issued);
   if (out->unsettled == 0 && c->settle.n_issued > 0 && !qfs_is_at_rest(c) && qfs_may_rest(c))
     out->unsettled = 1; /* the last one, until the nodes know that it is */
-  out->purge_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again || c->chunk_gc.forced;
-  out->reclaim_last_removed = c->chunk_gc.last_removed;
-  out->reclaim_runs = c->chunk_gc.runs;
-  out->purge_waits_for = qfs_purge_reason(c);
-  out->purge_last_ms = c->tombstone_gc.last_ms;
-  out->purge_last_removed = c->tombstone_gc.last_removed;
+  out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again || c->chunk_gc.forced;
+  out->chunk_gc_last_removed = c->chunk_gc.last_removed;
+  out->chunk_gc_runs = c->chunk_gc.runs;
+  out->tombstone_gc_waits_for = qfs_tombstone_gc_reason(c);
+  out->tombstone_gc_last_ms = c->tombstone_gc.last_ms;
+  out->tombstone_gc_last_removed = c->tombstone_gc.last_removed;
   const QfsScrubState *scrub = &c->scrub_state;
   out->scrub_running = c->scrub != NULL || scrub->forced || scrub->resumes;
   out->scrub_wanted = scrub->forced;
@@ -127,13 +127,13 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->scrub_last_ms = scrub->last_ms;
   out->scrub_last_verified = scrub->last_verified;
   out->scrub_last_bad = scrub->last_bad;
-  out->scrub_last_mended = scrub->last_mended;
+  out->scrub_last_repaired = scrub->last_repaired;
   out->scrubbed_ms = scrub->scrubbed_ms;
   out->scrub_runs = qfs_coordinator_scrubs(c);
   tell_lost_files(c, out);
   out->count = c->stat;
-  out->count.mended_records += c->restored_records;
-  out->count.mended_chunks += c->restored_chunks;
+  out->count.repaired_records += c->restored_records;
+  out->count.repaired_chunks += c->restored_chunks;
   g_strlcpy(out->store, c->view.store, sizeof out->store);
   for (guint i = 1; i <= c->n_peers; i++)
     node_status(c, &c->peer[i], &out->node[i - 1]);

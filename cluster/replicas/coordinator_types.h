@@ -7,15 +7,15 @@
 G_BEGIN_DECLS
 
 typedef struct QfsOp QfsOp;
-typedef struct QfsFlight QfsFlight;
+typedef struct QfsReplicatedWrite QfsReplicatedWrite;
 typedef struct QfsCatchup QfsCatchup;
 typedef struct QfsRecovery QfsRecovery;
-typedef struct QfsMover QfsMover;
-typedef struct QfsTidy QfsTidy;
-typedef struct QfsPurge QfsPurge;
-typedef struct QfsMend QfsMend;
+typedef struct QfsRebalance QfsRebalance;
+typedef struct QfsStrayRemoval QfsStrayRemoval;
+typedef struct QfsTombstoneGc QfsTombstoneGc;
+typedef struct QfsRepair QfsRepair;
 typedef struct QfsScrub QfsScrub;
 typedef struct QfsScrubRange QfsScrubRange;
-typedef struct QfsReclaim QfsReclaim;
+typedef struct QfsChunkGc QfsChunkGc;
 
 G_END_DECLS

@@ -50,11 +50,11 @@ static void add(GPtrArray *lines, guint width, TopStyle style, const char *forma
 
 /* On as many lines as it takes, broken between words; all but the first begin with two blanks, and all but the last end with `joint`. */
 static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *joint, const char *text) {
-  const glong room = (glong)width - (glong)strlen(joint);
+  const glong space = (glong)width - (glong)strlen(joint);
   g_auto(GStrv) words = g_strsplit(text, " ", -1);
   g_autoptr(GString) line = g_string_new(words[0]);
   for (char **word = words + 1; words[0] != NULL && *word != NULL; word++) {
-    if (g_utf8_strlen(line->str, -1) + 1 + g_utf8_strlen(*word, -1) > room) {
+    if (g_utf8_strlen(line->str, -1) + 1 + g_utf8_strlen(*word, -1) > space) {
       add(lines, width, style, "%s%s", line->str, joint);
       g_string_printf(line, "  %s", *word);
     } else {
@@ -257,14 +257,14 @@ static void add_nodes(GPtrArray *lines, const TopView *view) {
 
 /* ---- keys ---- */
 
-static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint room) {
+static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint space) {
   JsonArray *keys = array(view->now, "busiest");
   if (keys == NULL) { /* another user's store */
     add(lines, width, TOP_PLAIN, "the busiest keys are shown to who mounted the store, and root");
     return;
   }
   add(lines, width, TOP_HEADER, "%8s  %s", "a second", "busiest keys");
-  for (guint i = 0; i < json_array_get_length(keys) && i < room; i++) {
+  for (guint i = 0; i < json_array_get_length(keys) && i < space; i++) {
     JsonObject *key = json_array_get_object_element(keys, i);
     g_autofree char *often = rate(json_object_get_double_member_with_default(key, "per_second", 0));
     add(lines, width, TOP_PLAIN, "%8s  %s", often, text(key, "key"));
@@ -321,9 +321,9 @@ GPtrArray *top_frame_new(const TopView *view) {
     add_nodes(lines, view);
     const gboolean beside = view->width >= BESIDE_WIDTH;
     const guint above = beside ? first + 1 : lines->len + 2; /* lines that the keys cannot have */
-    const guint room = view->height == 0 ? TOP_KEYS_PLAIN : view->height > above ? view->height - above : 0;
+    const guint space = view->height == 0 ? TOP_KEYS_PLAIN : view->height > above ? view->height - above : 0;
     g_autoptr(GPtrArray) keys = lines_new();
-    add_keys(keys, view, beside ? view->width - LEFT_WIDTH - 2 : view->width, room);
+    add_keys(keys, view, beside ? view->width - LEFT_WIDTH - 2 : view->width, space);
     if (beside) {
       put_beside(lines, first, keys);
     } else {

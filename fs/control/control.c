@@ -301,9 +301,9 @@ static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     QfsNodeStatus *node = &status->node[i];
-    g_autofree char *reason = g_steal_pointer(&node->reason), *aside = g_steal_pointer(&node->aside);
+    g_autofree char *reason = g_steal_pointer(&node->reason), *quarantine = g_steal_pointer(&node->quarantine);
     node->reason = reason != NULL ? g_strdup(control_plain_reason(reason, node->dir)) : NULL;
-    node->aside = aside != NULL ? g_strdup("damaged") : NULL;
+    node->quarantine = quarantine != NULL ? g_strdup("damaged") : NULL;
   }
 }
 

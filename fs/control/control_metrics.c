@@ -121,10 +121,10 @@ static void work(GString *out, const QfsEngineCounters *count) {
   sample(out, "bad_rows_total", "{kind=\"chunk\"}", count->bad_chunks);
   header(out, "mended_rows_total", "counter",
          "Rows that were replaced by a good copy, or taken away because most holders have none.");
-  sample(out, "mended_rows_total", "{kind=\"record\"}", count->mended_records);
-  sample(out, "mended_rows_total", "{kind=\"chunk\"}", count->mended_chunks);
+  sample(out, "mended_rows_total", "{kind=\"record\"}", count->repaired_records);
+  sample(out, "mended_rows_total", "{kind=\"chunk\"}", count->repaired_chunks);
   single(out, "lost_rows_total", "counter", count->lost_rows, "Bad rows for which there was no good copy.");
-  single(out, "replicas_set_aside_total", "counter", count->set_aside,
+  single(out, "replicas_set_aside_total", "counter", count->quarantined,
          "Replicas that could not be used and were kept under another name.");
   single(out, "chunks_reclaimed_total", "counter", count->chunks_reclaimed,
          "Chunk rows that no value had, which were discarded.");
@@ -254,7 +254,7 @@ char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
          "When the last scrub ended, also before the mount, in seconds since 1970; 0: none did.");
   single(out, "scrub_period_seconds", "gauge", control->engine->config.scrub_period_s,
          "How often all replicas are to be compared, by the option scrub_period; 0: only by command.");
-  single(out, "reclaim_runs_total", "counter", status->reclaim_runs,
+  single(out, "reclaim_runs_total", "counter", status->chunk_gc_runs,
          "Searches for chunks that no value has which looked at all chunks.");
   requests(out, &status->count);
   kernel(out, control->requests);

@@ -44,7 +44,7 @@ char *control_scrub_text(const QfsEngineStatus *status, gboolean verify);
 /* with_keys: the busiest keys, for who may know names. */
 char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys);
 const char *control_state_name(QfsNodeState state);
-/* Does the node answer? What a closed or failed one reported last, as the room on its disk, may be true no more. */
+/* Does the node answer? What a closed or failed one reported last, as the space on its disk, may be true no more. */
 gboolean control_node_reports(const QfsNodeStatus *node);
 char *control_node_state_text(const QfsNodeStatus *node); /* "catching-up 41%", no line end */
 

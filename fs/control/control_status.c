@@ -63,8 +63,8 @@ static void append_damage_counts(GString *out, const QfsEngineCounters *count, i
     const char *words;
   } table[] = {
       {count->bad_records, "bad records found"},   {count->bad_chunks, "bad chunks found"},
-      {count->mended_records, "records mended"},   {count->mended_chunks, "chunks mended"},
-      {count->set_aside, "replicas set aside"},    {count->rebuilt, "replicas rebuilt"},
+      {count->repaired_records, "records mended"},   {count->repaired_chunks, "chunks mended"},
+      {count->quarantined, "replicas set aside"},    {count->rebuilt, "replicas rebuilt"},
       {count->remade_directories, "lost directories made anew"},
   };
   gboolean any = FALSE;
@@ -124,8 +124,8 @@ static void append_node(GString *out, guint number, const QfsNodeStatus *node, c
   if (!node->in_sync && node->behind >= 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
                            node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind, node->behind == 1 ? "" : "s");
-  if (node->aside != NULL)
-    g_string_append_printf(out, "      set aside as replica.damaged: %s\n", node->aside);
+  if (node->quarantine != NULL)
+    g_string_append_printf(out, "      set aside as replica.damaged: %s\n", node->quarantine);
 }
 
 static void append_verdict(GString *out, const ControlVerdict *verdict) {
@@ -172,10 +172,10 @@ static void append_numbers(GString *out, const QfsEngineStatus *status) {
     tombstones += status->node[i].replica.tombstones;
   g_string_append_printf(out, "unsettled  %" G_GUINT64_FORMAT "\n", status->unsettled);
   g_string_append_printf(out, "tombstones %" G_GUINT64_FORMAT " rows, collecting %s%s\n", tombstones,
-                         status->purge_waits_for != NULL ? "waits for "
-                         : status->purge_running         ? "is under way"
+                         status->tombstone_gc_waits_for != NULL ? "waits for "
+                         : status->tombstone_gc_running         ? "is under way"
                                                          : "goes by age",
-                         status->purge_waits_for != NULL ? status->purge_waits_for : "");
+                         status->tombstone_gc_waits_for != NULL ? status->tombstone_gc_waits_for : "");
   g_string_append(out, "damage     ");
   append_damage_counts(out, &status->count, 11);
   g_string_append(out, "scrub      ");
@@ -234,14 +234,14 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
 }
 
 char *control_gc_text(const QfsEngineStatus *status) {
-  GString *out = g_string_new(status->purge_running ? "running\n" : "idle\n");
-  if (status->purge_waits_for != NULL)
-    g_string_append_printf(out, "waits for %s\n", status->purge_waits_for);
-  if (status->purge_last_ms != 0) {
-    g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->purge_last_ms / 1000);
+  GString *out = g_string_new(status->tombstone_gc_running ? "running\n" : "idle\n");
+  if (status->tombstone_gc_waits_for != NULL)
+    g_string_append_printf(out, "waits for %s\n", status->tombstone_gc_waits_for);
+  if (status->tombstone_gc_last_ms != 0) {
+    g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->tombstone_gc_last_ms / 1000);
     g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
     g_string_append_printf(out, "last run %s, %" G_GUINT64_FORMAT " deletes forgotten\n",
-                           text != NULL ? text : "at an unknown time", status->purge_last_removed);
+                           text != NULL ? text : "at an unknown time", status->tombstone_gc_last_removed);
   }
   g_string_append_printf(out, "%" G_GUINT64_FORMAT " deletes forgotten since the mount\n", status->count.tombstones_collected);
   g_string_append_printf(out, "%" G_GUINT64_FORMAT " unused chunks of long values removed since the mount\n",
@@ -260,7 +260,7 @@ char *control_scrub_text(const QfsEngineStatus *status, gboolean verify) {
                            " mended, %" G_GUINT64_FORMAT " without a good copy\n",
                            text != NULL ? text : "at an unknown time",
                            status->scrub_last_verified ? "scrub" : "repair", status->scrub_last_bad,
-                           status->scrub_last_mended, status->scrub_last_lost);
+                           status->scrub_last_repaired, status->scrub_last_lost);
   }
   append_damage_counts(out, &status->count, 0);
   return g_string_free(out, FALSE);
@@ -301,7 +301,7 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   }
   if (node->state == QFS_NODE_STATE_FAILED)
     add_text(json, "reason", node->reason);
-  add_text(json, "set_aside", node->aside);
+  add_text(json, "set_aside", node->quarantine);
   add_flag(json, "in_sync", node->in_sync);
   add_number(json, "lag", node->lag);
   if (node->behind >= 0)
@@ -431,12 +431,12 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   add_number(json, "value_bytes", status->value_bytes);
   add_number(json, "size_max_bytes", control->engine->config.size_max);
   add_number(json, "unsettled", status->unsettled);
-  add_flag(json, "gc_running", status->purge_running);
-  add_text(json, "gc_waits_for", status->purge_waits_for);
-  add_number(json, "gc_last_ms", (guint64)MAX(status->purge_last_ms, 0));
-  add_number(json, "gc_last_collected", status->purge_last_removed);
+  add_flag(json, "gc_running", status->tombstone_gc_running);
+  add_text(json, "gc_waits_for", status->tombstone_gc_waits_for);
+  add_number(json, "gc_last_ms", (guint64)MAX(status->tombstone_gc_last_ms, 0));
+  add_number(json, "gc_last_collected", status->tombstone_gc_last_removed);
   add_number(json, "gc_collected", status->count.tombstones_collected);
-  add_number(json, "gc_last_chunks", status->reclaim_last_removed);
+  add_number(json, "gc_last_chunks", status->chunk_gc_last_removed);
   add_number(json, "gc_chunks", status->count.chunks_reclaimed);
   add_number(json, "puts", status->count.puts);
   add_number(json, "gets", status->count.gets);
@@ -459,13 +459,13 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   add_number(json, "scrubbed_ms", (guint64)MAX(status->scrubbed_ms, 0));
   add_flag(json, "scrub_last_verified", status->scrub_last_verified);
   add_number(json, "scrub_last_bad", status->scrub_last_bad);
-  add_number(json, "scrub_last_mended", status->scrub_last_mended);
+  add_number(json, "scrub_last_mended", status->scrub_last_repaired);
   add_number(json, "scrub_last_lost", status->scrub_last_lost);
   add_number(json, "bad_records", status->count.bad_records);
   add_number(json, "bad_chunks", status->count.bad_chunks);
-  add_number(json, "mended_records", status->count.mended_records);
-  add_number(json, "mended_chunks", status->count.mended_chunks);
-  add_number(json, "replicas_set_aside", status->count.set_aside);
+  add_number(json, "mended_records", status->count.repaired_records);
+  add_number(json, "mended_chunks", status->count.repaired_chunks);
+  add_number(json, "replicas_set_aside", status->count.quarantined);
   add_number(json, "replicas_rebuilt", status->count.rebuilt);
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);

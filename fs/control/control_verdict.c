@@ -179,10 +179,10 @@ static void append_margin(GString *out, guint margin, gboolean more, gboolean is
 
 #define SHORT_WRITE 4096
 
-typedef enum { ROOM_FOR_ALL, ROOM_FOR_SHORT_WRITES, NO_ROOM } Room;
+typedef enum { SPACE_FOR_ALL, SPACE_FOR_SHORT_WRITES, NO_SPACE } Space;
 
-/* What can enough nodes take? They may be up and lack room. */
-static Room room_on_disks(const QfsEngineStatus *status) {
+/* What can enough nodes take? They may be up and lack space. */
+static Space space_on_disks(const QfsEngineStatus *status) {
   guint up = 0, full = 0, nearly_full = 0;
   for (guint i = 0; i < members(status); i++) {
     const QfsNodeStatus *node = &status->node[i];
@@ -191,20 +191,20 @@ static Room room_on_disks(const QfsEngineStatus *status) {
     nearly_full += node->state == QFS_NODE_STATE_UP && (node->is_full || node->is_nearly_full);
   }
   if (!status->quorum || nearly_full == 0 || up - nearly_full >= status->write_quorum)
-    return ROOM_FOR_ALL;
-  return up - full >= status->write_quorum ? ROOM_FOR_SHORT_WRITES : NO_ROOM;
+    return SPACE_FOR_ALL;
+  return up - full >= status->write_quorum ? SPACE_FOR_SHORT_WRITES : NO_SPACE;
 }
 
 /* What does the option size= leave? */
-static Room room_in_size(const QfsEngineStatus *status) {
+static Space space_in_size(const QfsEngineStatus *status) {
   if (!status->quorum || status->size_max == 0)
-    return ROOM_FOR_ALL;
+    return SPACE_FOR_ALL;
   if (status->value_bytes >= status->size_max || (status->size_lacks != 0 && status->size_lacks <= SHORT_WRITE))
-    return NO_ROOM;
-  return status->size_lacks != 0 ? ROOM_FOR_SHORT_WRITES : ROOM_FOR_ALL;
+    return NO_SPACE;
+  return status->size_lacks != 0 ? SPACE_FOR_SHORT_WRITES : SPACE_FOR_ALL;
 }
 
-static Room room_of(const QfsEngineStatus *status) { return MAX(room_on_disks(status), room_in_size(status)); }
+static Space space_of(const QfsEngineStatus *status) { return MAX(space_on_disks(status), space_in_size(status)); }
 
 /* Nodes that are there again without what only they may have had. */
 static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
@@ -254,8 +254,8 @@ static void append_loss(GString *out, const QfsEngineStatus *status) {
 }
 
 static char *summarize(const QfsEngineStatus *status, ControlHealth health, guint up) {
-  const gboolean by_size = room_in_size(status) > room_on_disks(status);
-  if (room_of(status) == NO_ROOM)
+  const gboolean by_size = space_in_size(status) > space_on_disks(status);
+  if (space_of(status) == NO_SPACE)
     return g_strdup_printf("%s; deletes go on, and make room", by_size ? "the values take all of size=" : "the disks are full");
   if (is_all_lost(status))
     return g_strdup("the files of all nodes are lost");
@@ -280,7 +280,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1, status->nodes_in_force);
   else if (health == CONTROL_CANNOT_WRITE && !lacks_some(status))
     g_string_append(out, "; the store is starting");
-  else if (room_of(status) == ROOM_FOR_SHORT_WRITES)
+  else if (space_of(status) == SPACE_FOR_SHORT_WRITES)
     g_string_append_printf(out, "; %s, and long writes fail",
                            by_size ? "the values take nearly all of size=" : "the disks are nearly full");
   else if (shared != 0)
@@ -403,11 +403,11 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   for (QfsNodeSet rest = is_all_lost(status) ? 0 : status->waited_for & ~newer; rest != 0; rest &= rest - 1)
     add_remedy(out, "only if the files of node %d are lost for good: %s nodes %s %d evict", __builtin_ctzll(rest) + 1,
                program, path, __builtin_ctzll(rest) + 1);
-  if (room_in_size(status) != ROOM_FOR_ALL) {
+  if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
     add_remedy(out, "delete keys, or unmount, and mount with a size= of more than %s", size);
   }
-  if (room_on_disks(status) != ROOM_FOR_ALL)
+  if (space_on_disks(status) != SPACE_FOR_ALL)
     add_remedy(out, "delete keys, or make room on the disks of the nodes");
   add_shared_remedy(out, status);
   add_lost_remedy(out, status, program, path);
@@ -423,9 +423,9 @@ ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *m
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
   const guint up = (guint)__builtin_popcountll(in_sync);
   ControlVerdict *verdict = g_new0(ControlVerdict, 1);
-  if (!status->quorum || lacks_some(status) || room_of(status) == NO_ROOM)
+  if (!status->quorum || lacks_some(status) || space_of(status) == NO_SPACE)
     verdict->health = CONTROL_CANNOT_WRITE;
-  else if (up < members(status) || room_of(status) == ROOM_FOR_SHORT_WRITES ||
+  else if (up < members(status) || space_of(status) == SPACE_FOR_SHORT_WRITES ||
            status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||
            status->given_up != 0 || qfs_disks_shared(status) != 0)
     verdict->health = CONTROL_DEGRADED;

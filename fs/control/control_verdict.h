@@ -12,8 +12,8 @@ G_BEGIN_DECLS
 
 typedef enum {
   CONTROL_HEALTHY,      /* every node is in sync */
-  CONTROL_DEGRADED,     /* all files are served but those that are damaged; fewer nodes may fail than usual, or room runs out */
-  CONTROL_CANNOT_WRITE, /* all or some files cannot be written: too few nodes are in sync, there is no room, or it starts */
+  CONTROL_DEGRADED,     /* all files are served but those that are damaged; fewer nodes may fail than usual, or space runs out */
+  CONTROL_CANNOT_WRITE, /* all or some files cannot be written: too few nodes are in sync, there is no space, or it starts */
 } ControlHealth;
 
 typedef struct {

@@ -20,7 +20,7 @@ typedef struct {
   QfsFs *fs;
   QfsInode *inode;
   gint64 atime_ns;
-  guint64 doubts;
+  guint64 generation;
 } Note;
 
 static void store_some(QfsFs *fs);
@@ -30,7 +30,7 @@ static void stored(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = note->fs;
   QfsInode *inode = note->inode;
   g_mutex_lock(&fs->lock);
-  qfs_inode_mutated_locked(fs, inode, request, note->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, note->generation);
   if (inode->atime_ns <= note->atime_ns)
     inode->atime_ns = 0; /* stored, or given up */
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -79,7 +79,7 @@ static Note *next_locked(QfsFs *fs) {
       continue;
     }
     Note *note = g_slice_new(Note);
-    *note = (Note){fs, inode, inode->atime_ns, fs->doubts};
+    *note = (Note){fs, inode, inode->atime_ns, fs->generation};
     inode->mutations++;
     fs->atimes_in_flight++;
     return note;

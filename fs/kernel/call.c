@@ -351,7 +351,7 @@ static void submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
 
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   g_mutex_lock(&call->fs->lock);
-  call->doubts = call->fs->doubts;
+  call->generation = call->fs->generation;
   g_mutex_unlock(&call->fs->lock);
   submit(call, request, done);
 }
@@ -359,7 +359,7 @@ void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
 void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest *request,
                                      QfsCallDone done) {
   call->mutates = TRUE;
-  call->doubts = call->fs->doubts;
+  call->generation = call->fs->generation;
   if (inode != NULL)
     inode->mutations++;
   g_mutex_unlock(&call->fs->lock);

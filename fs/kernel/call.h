@@ -42,8 +42,8 @@ struct QfsCall {
   gboolean mutates; /* C3 */
   QfsOperation operation; /* what it is counted as */
   gint64 came_us;
-  guint64 doubts;   /* fs->doubts at the last submission */
-  guint64 stand;    /* OPEN: qfs_engine_stand before the engine was asked */
+  guint64 generation;   /* fs->generation at the last submission */
+  guint64 validity;    /* OPEN: qfs_engine_validity before the engine was asked */
 
   /* Parking; fs->lock. */
   QfsInode *parked_on;

@@ -6,7 +6,7 @@ typedef struct {
   QfsFs *fs;
   QfsInode *dir;
   gint64 times_ns;
-  guint64 doubts;
+  guint64 generation;
 } DirTimes;
 
 static void dir_times_stored(QfsRequest *request, gpointer user_data) {
@@ -14,7 +14,7 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = times->fs;
   QfsInode *dir = times->dir;
   g_mutex_lock(&fs->lock);
-  qfs_inode_mutated_locked(fs, dir, request, times->doubts);
+  qfs_inode_mutated_locked(fs, dir, request, times->generation);
   dir->times_storing = FALSE;
   if (request->status == QFS_OK && dir->times_ns <= times->times_ns)
     dir->times_ns = 0;
@@ -45,7 +45,7 @@ void qfs_fs_store_dir_times(QfsFs *fs) {
     }
     dir->times_storing = TRUE;
     DirTimes *times = g_slice_new(DirTimes);
-    *times = (DirTimes){fs, dir, dir->times_ns, fs->doubts};
+    *times = (DirTimes){fs, dir, dir->times_ns, fs->generation};
     QfsRequest *request = qfs_inode_setattr_locked(dir, dir_times_stored, times);
     request->mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
     request->flags = QFS_SETATTR_IMPLIED;

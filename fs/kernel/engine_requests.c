@@ -23,7 +23,7 @@ void qfs_fs_submit(QfsFs *fs, QfsRequest *request) {
   if (request->now_ns == 0)
     request->now_ns = qfs_fs_now_ns();
   g_atomic_int_inc(&fs->in_flight);
-  request->lend = qfs_session_lends();
+  request->run_inline = qfs_session_runs_inline();
   qfs_engine_submit(fs->engine, request);
 }
 

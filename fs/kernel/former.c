@@ -11,7 +11,7 @@ static void last_found(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
   if (inode != NULL && request->status == QFS_OK)
-    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->doubts);
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
   g_mutex_unlock(&fs->lock);
   qfs_call_run(call);
 }
@@ -100,7 +100,7 @@ static void name_found(QfsCall *call, QfsRequest *request) {
   }
   GSList *pins = NULL, *woken = NULL;
   g_mutex_lock(&fs->lock);
-  QfsInode *inode = qfs_names_inode_locked(fs, request->key, request->record, call->doubts, TRUE);
+  QfsInode *inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
   gboolean ok = S_ISREG(inode->mode) && (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
   if (ok) {
     woken = qfs_meeting_leave_locked(call);

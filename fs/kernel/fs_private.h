@@ -81,7 +81,7 @@ struct QfsFs {
   GHashTable *by_number; /* lock: number -> QfsInode of a directory: paths.h */
   guint64 next_ino;      /* lock */
   guint64 next_orphan;   /* lock */
-  guint64 doubts;       /* lock: raised when a record may have changed behind an answer under way */
+  guint64 generation;       /* lock: raised when a record may have changed behind an answer under way */
   gint64 last_birth_ns; /* lock: birth times are unique */
   GQueue pending;       /* lock: of QfsInode: created, not yet published */
   gboolean creations_armed; /* lock: a timer looks for those that stay empty */
@@ -124,7 +124,7 @@ void qfs_fs_request_end(QfsFs *fs, QfsRequest *request);
 /* Are writes possible? Remembers a yes for 10 ms, never a no. */
 gboolean qfs_fs_may_write(QfsFs *fs);
 /* So many disks are full, or nearly, that a write may be refused: a new file is then stored by its open(2), since a shell does not
- * look at what close(2) returns. As of the last qfs_fs_may_write. (There is always room to empty a file that was there.) */
+ * look at what close(2) returns. As of the last qfs_fs_may_write. (There is always space to empty a file that was there.) */
 static inline gboolean qfs_fs_is_tight(QfsFs *fs) { return g_atomic_int_get(&fs->is_tight); }
 
 /* One line for a request that the store could not carry out; few per second. Statuses that are an
@@ -160,8 +160,8 @@ void qfs_session_stop(QfsSession *session); /* async-signal-safe */
 gboolean qfs_session_is_held_up(QfsSession *session); /* after run: disks keep threads of it, which will use the QfsFs */
 void qfs_session_free(QfsSession *session);
 /* For a request that the calling thread is about to submit. All, if it serves a request of the kernel and no others wait
- * for it; while others do it gathers. */
-QfsLend qfs_session_lends(void);
+ * for it; while others do it batches. */
+QfsInline qfs_session_runs_inline(void);
 /* When the request that the calling thread serves came; *out_opcode (may be NULL): FUSE's, of what it is. */
 gint64 qfs_session_request(guint *out_opcode);
 /* Was every request read from the kernel that was sent until then, which is past? */

@@ -219,7 +219,7 @@ typedef struct {
   QfsHandle *closing; /* its RELEASE; stays registered until the publication ended, so that others'
                        * writes can still cancel its debt */
   QfsCall *call;      /* referenced, or NULL */
-  guint64 doubts;
+  guint64 generation;
   guint attempts;
 } Publication;
 
@@ -249,7 +249,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   QfsStatus status = request->status;
   gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
   g_mutex_lock(&fs->lock);
-  qfs_inode_mutated_locked(fs, inode, request, pub->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, pub->generation);
   if (status == QFS_STALE && inode->record != NULL && qfs_inode_owes_locked(inode) &&
       inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
     /* Something submitted before the truncation came in between: build on that. */
@@ -304,7 +304,7 @@ static void publication_submit_unlock(Publication *pub) {
     request->flags |= QFS_WRITE_IF_TIMESTAMP;
     request->if_timestamp = inode->record->timestamp;
   }
-  pub->doubts = fs->doubts;
+  pub->generation = fs->generation;
   inode->mutations++;
   g_mutex_unlock(&fs->lock);
   qfs_fs_submit(fs, request);

@@ -185,7 +185,7 @@ static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
          (own != NULL && own->number != record->number && record->timestamp > own->timestamp);
 }
 
-QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known, guint64 doubts,
+QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known, guint64 generation,
                                      gboolean keep) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, record->key);
   if (inode != NULL && is_another(inode, record)) { /* deleted and made anew behind the kernel's back */
@@ -198,12 +198,12 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
     if (qfs_inode_is_dir(inode))
       g_hash_table_insert(fs->by_number, number_key(record->number), inode);
     inode->record = qfs_record_ref(record);
-    inode->known = doubts == fs->doubts ? known : QFS_KNOWN_NOTHING;
+    inode->known = generation == fs->generation ? known : QFS_KNOWN_NOTHING;
     if (!keep)
       qfs_inode_trim_locked(inode);
     return inode;
   }
-  qfs_inode_learn_locked(fs, inode, record, known, doubts);
+  qfs_inode_learn_locked(fs, inode, record, known, generation);
   if (!keep)
     qfs_inode_trim_locked(inode);
   return qfs_inode_ref_locked(inode);
@@ -264,19 +264,19 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
 
 /* --- what is known --- */
 
-void qfs_inode_doubt_locked(QfsFs *fs, QfsInode *inode) {
+void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->key != NULL) /* nobody can change it any more */
     inode->known = QFS_KNOWN_NOTHING;
-  fs->doubts++;
+  fs->generation++;
 }
 
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode) {
-  return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->stand != 0 &&
-         g_get_monotonic_time() < inode->trusted_until_us && inode->stand == qfs_engine_stand(fs->engine);
+  return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->validity != 0 &&
+         g_get_monotonic_time() < inode->trusted_until_us && inode->validity == qfs_engine_validity(fs->engine);
 }
 
-void qfs_inode_trust_locked(QfsInode *inode, guint64 stand) {
-  inode->stand = stand;
+void qfs_inode_trust_locked(QfsInode *inode, guint64 validity) {
+  inode->validity = validity;
   inode->trusted_until_us = g_get_monotonic_time() + TRUST_US;
 }
 
@@ -311,14 +311,14 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
 }
 
 /* TRUE: `record` is another version than the one known so far. */
-static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known, guint64 doubts) {
+static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known, guint64 generation) {
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE;       /* an answer from before a rename */
   if (inode->pending) { /* somebody published the name first */
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
   }
-  gboolean certain = doubts == fs->doubts;
+  gboolean certain = generation == fs->generation;
   gboolean doubtful = inode->known == QFS_KNOWN_NOTHING;
   int order = compare(inode, record, known);
   if (order < 0 && !(certain && doubtful && inode->mutations == 0))
@@ -332,13 +332,13 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   return order != 0;
 }
 
-void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known, guint64 doubts) {
+void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known, guint64 generation) {
   if (inode->key == NULL)
     return; /* former.h O1 */
   /* Found out before the request that changed it has ended? If that goes through the page cache nothing is outdated. And if
    * pages were dropped beside a WRITE, they would be filled with what was there before it, and stay so. */
   gboolean own = inode->mutations > inode->direct_writes;
-  if (take_locked(fs, inode, record, known, doubts) && !own)
+  if (take_locked(fs, inode, record, known, generation) && !own)
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
 }
 
@@ -349,12 +349,12 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
 }
 
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
-                              guint64 doubts) {
+                              guint64 generation) {
   g_assert(inode->mutations > 0);
   switch (request->status) {
   case QFS_OK:
     if (qfs_record_exists(request->record))
-      take_locked(fs, inode, request->record, QFS_KNOWN_ALL, doubts); /* its pages: who sent the request knows */
+      take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation); /* its pages: who sent the request knows */
     break;
   case QFS_UNKNOWN:
   case QFS_IO:
@@ -362,7 +362,7 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
   case QFS_STALE:
   case QFS_NOT_FOUND:
   case QFS_EXISTS:
-    qfs_inode_doubt_locked(fs, inode);
+    qfs_inode_invalidate_locked(fs, inode);
     break;
   default:
     break; /* certainly not applied */

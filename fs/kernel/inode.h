@@ -52,8 +52,8 @@ struct QfsInode {
   QfsRecord *kept; /* former.h: an engine pin is held on its object; NULL: none */
   mode_t mode; /* file type bits; fixed */
   guint64 told;           /* timestamp of the record whose attributes the kernel got last; 0: it does not keep them */
-  guint64 stand;          /* qfs_engine_stand when the engine was last asked for it by an open; 0: never */
-  gint64 trusted_until_us; /* opens take `record` on trust until then, while `stand` is the same */
+  guint64 validity;          /* qfs_engine_validity when the engine was last asked for it by an open; 0: never */
+  gint64 trusted_until_us; /* opens take `record` on trust until then, while `validity` is the same */
 
   gboolean pending;   /* I5 */
   QfsAttr attr;       /* of a pending file, and of a root without record */
@@ -105,10 +105,10 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup);
 
 /* The inode that has this name, as its key or as a link, or NULL; not referenced. */
 QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key);
-/* The inode of an existing record: found or made, and told what the record says (I2). `doubts` is
- * fs->doubts as it was when the record was asked for. keep: it is about to be opened, its bytes are
+/* The inode of an existing record: found or made, and told what the record says (I2). `generation` is
+ * fs->generation as it was when the record was asked for. keep: it is about to be opened, its bytes are
  * needed. Referenced. */
-QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known, guint64 doubts,
+QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known, guint64 generation,
                                      gboolean keep);
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode);
 /* What a replica alone has, under a key below .quorumfs. Found, if it is the same sort of thing, or made. */
@@ -120,13 +120,13 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
                                        const QfsAttr *attr);
 
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
-                            guint64 doubts);
+                            guint64 generation);
 /* Would the engine answer a GET with inode->record (as far as it is known)? Its changes have been told (I2), and no
  * node that might be needed for it came or went since it was asked. A second later it is asked again, so that files
  * that were damaged or deleted underneath are noticed, however often a value is read from the page cache. */
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode);
-/* An open asked the engine under `stand`, and learned what it answered. */
-void qfs_inode_trust_locked(QfsInode *inode, guint64 stand);
+/* An open asked the engine under `validity`, and learned what it answered. */
+void qfs_inode_trust_locked(QfsInode *inode, guint64 validity);
 /* Drops the bytes of a value that is not open, so that memory follows open files and not known
  * names. */
 void qfs_inode_trim_locked(QfsInode *inode);
@@ -135,9 +135,9 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
 /* A request that changed `inode` ended. Counts it down, learns its record, and marks what it left
  * unknown. Directory listings of the parent become outdated. */
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
-                              guint64 doubts);
+                              guint64 generation);
 /* Nothing is known for certain any more. */
-void qfs_inode_doubt_locked(QfsFs *fs, QfsInode *inode);
+void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode);
 
 /* The name is gone; key becomes `key` (taken over, may be NULL). */
 void qfs_inode_unname_locked(QfsFs *fs, QfsInode *inode, char *key);

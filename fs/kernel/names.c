@@ -78,7 +78,7 @@ void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key,
 }
 
 void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep, QfsRecord *left,
-                                 guint64 doubts) {
+                                 guint64 generation) {
   gboolean exists = qfs_record_exists(left);
   if (exists && g_strcmp0(left->key, keep) == 0)
     qfs_inode_unname_locked(fs, inode, g_strdup(keep));
@@ -87,7 +87,7 @@ void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, c
   else
     qfs_inode_unname_locked(fs, inode, NULL);
   if (exists)
-    qfs_inode_learn_locked(fs, inode, left, QFS_KNOWN_ALL, doubts);
+    qfs_inode_learn_locked(fs, inode, left, QFS_KNOWN_ALL, generation);
 }
 
 guint qfs_inode_nlink_locked(const QfsInode *inode) {
@@ -110,10 +110,10 @@ gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *r
   return strcmp(inode->key, record->key) != 0;
 }
 
-QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 doubts, gboolean keep) {
+QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 generation, gboolean keep) {
   if (strcmp(record->key, name) == 0)
     qfs_names_drop_link_locked(fs, name); /* N1 */
-  QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ALL, doubts, keep);
+  QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ALL, generation, keep);
   if (strcmp(record->key, name) != 0)
     qfs_inode_add_link_locked(fs, inode, name);
   return inode;

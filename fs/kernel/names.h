@@ -35,7 +35,7 @@ void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key,
 /* After a request that took `name` away, as it was asked for with `keep` (or NULL): `left` is what the engine says of the
  * file now, or NULL. */
 void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep, QfsRecord *left,
-                                 guint64 doubts);
+                                 guint64 generation);
 guint qfs_inode_nlink_locked(const QfsInode *inode);
 
 /* A LINK's file, if its inode is known; not referenced. */
@@ -43,7 +43,7 @@ QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link);
 /* N2: `record` was the answer about `name`. */
 gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *record);
 /* The inode of the answer about `name` (qfs_inode_of_record_locked), to which the name leads from now on. Referenced. */
-QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 doubts, gboolean keep);
+QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 generation, gboolean keep);
 
 /* Names that are known to lead to the file at `key`, in order, NULL-terminated, newly allocated: at most `max`, among them
  * the one that was looked up last. Takes the lock. */

@@ -12,8 +12,8 @@
  * process that asks again at once comes twice as fast. Between its looks it lets others have its processor: the kernel
  * often wakes who was answered on the very one that answered.
  *
- * While requests wait the listener gathers: the nodes are left asleep, and when no request waits any more, or after
- * GATHER_US, it does their work for all that it submitted. To wake a thread costs more than what it then does for one.
+ * While requests wait the listener batches: the nodes are left asleep, and when no request waits any more, or after
+ * BATCH_US, it does their work for all that it submitted. To wake a thread costs more than what it then does for one.
  *
  * The disk of a node may keep a thread that does its work for as long as it hangs; not all of them (cluster/replicas/runtime/effects.h). So
  * no thread does that while it listens, or has a request that is not submitted yet; and the end does not wait for it.
@@ -45,12 +45,12 @@
  * cost half the throughput, with one client as with four. */
 #define BACKLOG 16
 #define BACKLOG_PROCESSORS_MIN 4
-/* With fewer in a row a thread does the nodes' work for its request at once; with more it gathers. */
-#define LEND_BACKLOG 3
+/* With fewer in a row a thread does the nodes' work for its request at once; with more it batches. */
+#define INLINE_BACKLOG 3
 /* ... and for so long after somebody else's request had to wait for that. */
-#define LEND_PAUSE_US 10000
+#define INLINE_PAUSE_US 10000
 /* Nodes are left asleep no longer than this, and than a quick request takes. */
-#define GATHER_US 200
+#define BATCH_US 200
 /* A READ of more bytes than this may be worth another thread. */
 #define HEAVY_READ 65536
 #define STOP_US 500000
@@ -65,9 +65,9 @@ typedef struct {
   struct fuse_buf buf; /* mem: malloc'ed by libfuse, of its size */
   gboolean taken;      /* the current request's bytes went to a GBytes */
   pid_t pid;           /* whose request the current one is */
-  gboolean may_lend;
+  gboolean may_run_inline;
   gint64 now;          /* when the current request came */
-  gint64 gathered_us;  /* since when nodes are left asleep; 0: none are */
+  gint64 batched_us;  /* since when nodes are left asleep; 0: none are */
   gboolean releases;   /* ... which ends with the current request */
 } Worker;
 
@@ -82,8 +82,8 @@ struct QfsSession {
   guint dozing;       /* lock: of these, who do not look by themselves whether the listener got stuck: none while requests come */
   guint backlog_max;  /* constant */
   guint backlog;      /* the listener's: requests in a row that were waiting already */
-  gint lent_to;       /* atomic: pid whose request, the last one, was served by a lent thread; 0: none */
-  gint64 lend_from_us; /* the listener's */
+  gint inline_for;       /* atomic: pid whose request, the last one, was served by an inline thread; 0: none */
+  gint64 inline_from_us; /* the listener's */
   gboolean ended;     /* lock; set by the listener */
   guint running;      /* lock: threads */
   GCond over;         /* one of them ended */
@@ -129,17 +129,17 @@ GBytes *qfs_session_take_bytes(const char *bytes, gsize size) {
   return g_bytes_new_with_free_func(bytes, size, buffer_release, worker->buf.mem);
 }
 
-QfsLend qfs_session_lends(void) {
+QfsInline qfs_session_runs_inline(void) {
   Worker *worker = current_worker;
   if (worker == NULL)
-    return QFS_LEND_NOTHING;
-  if (worker->may_lend) {
-    g_atomic_int_set(&worker->session->lent_to, worker->pid);
-    return QFS_LEND_ALL;
+    return QFS_INLINE_NOTHING;
+  if (worker->may_run_inline) {
+    g_atomic_int_set(&worker->session->inline_for, worker->pid);
+    return QFS_INLINE_ALL;
   }
-  if (worker->gathered_us == 0)
-    worker->gathered_us = worker->now;
-  return QFS_LEND_GATHER;
+  if (worker->batched_us == 0)
+    worker->batched_us = worker->now;
+  return QFS_INLINE_BATCH;
 }
 
 gint64 qfs_session_request(guint *out_opcode) {
@@ -153,9 +153,9 @@ gint64 qfs_session_request(guint *out_opcode) {
 }
 
 static void release_nodes(Worker *worker) {
-  if (worker->gathered_us == 0)
+  if (worker->batched_us == 0)
     return;
-  worker->gathered_us = 0;
+  worker->batched_us = 0;
   qfs_engine_release(worker->session->fs->engine);
 }
 
@@ -185,16 +185,16 @@ static gboolean is_by_the_way(const struct fuse_in_header *header) {
 }
 
 /* May the thread that serves this request do the work of nodes for it? Others' requests must not queue up behind that. */
-static void decide_on_lending(Worker *worker, gboolean waited, gint64 now) {
+static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now) {
   QfsSession *session = worker->session;
   const struct fuse_in_header *header = worker->buf.mem;
-  const pid_t lent_to = g_atomic_int_get(&session->lent_to);
+  const pid_t inline_for = g_atomic_int_get(&session->inline_for);
   worker->pid = (pid_t)header->pid;
-  if (!waited && lent_to != 0 && worker->pid != lent_to && !is_by_the_way(header))
-    session->lend_from_us = now + LEND_PAUSE_US;
-  worker->may_lend = session->backlog < LEND_BACKLOG && now >= session->lend_from_us;
+  if (!waited && inline_for != 0 && worker->pid != inline_for && !is_by_the_way(header))
+    session->inline_from_us = now + INLINE_PAUSE_US;
+  worker->may_run_inline = session->backlog < INLINE_BACKLOG && now >= session->inline_from_us;
   if (!is_by_the_way(header))
-    g_atomic_int_set(&session->lent_to, 0);
+    g_atomic_int_set(&session->inline_for, 0);
 }
 
 /* --- receiving --- */
@@ -255,7 +255,7 @@ static int listen_once(Worker *worker, gboolean *out_waited) {
       return res;
     *out_waited = TRUE;
     __atomic_store_n(&session->drained_us, began_us, __ATOMIC_SEQ_CST);
-    if (worker->gathered_us != 0)
+    if (worker->batched_us != 0)
       return -EAGAIN;
     gint64 now = g_get_monotonic_time();
     if (spin_until == 0)
@@ -323,7 +323,7 @@ static gboolean is_quick(const struct fuse_buf *buf) {
 static gboolean become_listener(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
-  if ((session->listening || session->ended) && worker->gathered_us != 0) { /* it will wait, or end */
+  if ((session->listening || session->ended) && worker->batched_us != 0) { /* it will wait, or end */
     g_mutex_unlock(&session->lock);
     release_nodes(worker);
     g_mutex_lock(&session->lock);
@@ -361,7 +361,7 @@ static gboolean receive(Worker *worker) {
   g_mutex_lock(&session->lock);
   session->backlog = waited ? 0 : session->backlog + 1;
   if (res > 0)
-    decide_on_lending(worker, waited, now);
+    decide_on_running_inline(worker, waited, now);
   gboolean hand_over = session->backlog >= session->backlog_max ||
                        now - session->last_us > ACTIVE_US || (res > 0 && is_heavy(&worker->buf));
   session->last_us = now;
@@ -380,7 +380,7 @@ static gboolean receive(Worker *worker) {
   }
   g_mutex_unlock(&session->lock);
   worker->now = now;
-  worker->releases = res <= 0 || now - worker->gathered_us >= GATHER_US || !is_quick(&worker->buf);
+  worker->releases = res <= 0 || now - worker->batched_us >= BATCH_US || !is_quick(&worker->buf);
   return res > 0;
 }
 
@@ -395,9 +395,9 @@ static gpointer serve(gpointer data) {
     if (!receive(worker))
       break;
     worker->taken = FALSE;
-    const gint64 gathered_us = worker->gathered_us;
+    const gint64 batched_us = worker->batched_us;
     fuse_session_process_buf(fs->se, &worker->buf);
-    if (gathered_us != 0 && worker->releases)
+    if (batched_us != 0 && worker->releases)
       release_nodes(worker);
     if (worker->taken)
       worker->buf.mem = NULL;

@@ -57,7 +57,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     g_mutex_lock(&fs->lock);
     QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
     gboolean pending = inode != NULL && inode->pending;
-    if (inode != NULL && !pending && inode->mutations == 0 && call->doubts == fs->doubts)
+    if (inode != NULL && !pending && inode->mutations == 0 && call->generation == fs->generation)
       qfs_inode_lose_name_locked(fs, inode, request->key); /* deleted behind the kernel's back */
     g_mutex_unlock(&fs->lock);
     if (pending && call->attempts++ < 8)
@@ -76,7 +76,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     qfs_call_run(call);
     return;
   }
-  call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->doubts, FALSE);
+  call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, FALSE);
   g_mutex_unlock(&fs->lock);
   call->run = run_found;
   run_found(call);
@@ -128,7 +128,7 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  call->inode = qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->doubts, FALSE);
+  call->inode = qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   g_mutex_unlock(&fs->lock);
   call->run = run_found;
   run_found(call);
@@ -265,10 +265,10 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   if (request->status == QFS_OK)
-    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->doubts);
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(inode);
   gboolean lost = request->status == QFS_NOT_FOUND && inode->mutations == 0 && !inode->pending;
-  if (lost && inode != fs->root && inode->named && call->doubts == fs->doubts)
+  if (lost && inode != fs->root && inode->named && call->generation == fs->generation)
     qfs_inode_unname_locked(fs, inode, NULL);
   if (qfs_pages_call_waits_locked(call, inode)) {
     g_mutex_unlock(&fs->lock);
@@ -350,7 +350,7 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   if (call->blocks)
     inode->blocked--;
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK) {
     if ((request->mask & QFS_ATTR_MTIME) && inode->times_ns <= request->attr.ctime_ns)
       inode->times_ns = 0; /* a directory's remembered times give way */
@@ -379,7 +379,7 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->doubts);
+  qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(call->inode);
   g_mutex_unlock(&fs->lock);
   run_setattr(call);

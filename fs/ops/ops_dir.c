@@ -38,7 +38,7 @@ typedef struct {
   QfsDirHandle *dir; /* referenced until it is here */
   guint64 first;
   char *key, *after;
-  guint64 changes, doubts; /* the directory's, and of fs, when it was asked for */
+  guint64 changes, generation; /* the directory's, and of fs, when it was asked for */
   gboolean dropped;   /* dir->lock: nobody wants it any more */
   gboolean here;      /* dir->lock: the engine has answered */
   GPtrArray *entries; /* dir->lock: NULL: there was no good answer */
@@ -56,7 +56,7 @@ struct QfsDirHandle {
   guint64 first;      /* lock: ordinal of entries[0] */
   gboolean more;      /* lock: something follows the page */
   guint64 changes;    /* lock: inode->changes when the page was asked for */
-  guint64 doubts;     /* lock: fs->doubts then */
+  guint64 generation;     /* lock: fs->generation then */
   Ahead *ahead;       /* lock: NULL: nothing was asked for */
 };
 
@@ -217,7 +217,7 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
                        struct fuse_entry_param *entry) {
   g_mutex_lock(&fs->lock);
   QfsInode *known = qfs_inode_by_key_locked(fs, record->key);
-  gboolean current = dir->changes == dir->inode->changes && dir->doubts == fs->doubts;
+  gboolean current = dir->changes == dir->inode->changes && dir->generation == fs->generation;
   if (known == NULL && current && link && !dir->inode->control && qfs_record_is_link(record)) {
     known = qfs_names_of_link_locked(fs, record);
     if (known != NULL)
@@ -238,7 +238,7 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
     } else if (known != NULL && (known->pending || known->known != QFS_KNOWN_NOTHING)) {
       qfs_inode_entry_locked(fs, known, entry);
     } else if (current && !qfs_record_is_link(record)) {
-      QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ATTRS, dir->doubts, FALSE);
+      QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ATTRS, dir->generation, FALSE);
       if (inode->dropping == 0)
         qfs_inode_entry_locked(fs, inode, entry);
       qfs_inode_unref_locked(fs, inode);
@@ -257,12 +257,12 @@ typedef struct {
 
 static gboolean add(Reply *reply, const char *name, const struct fuse_entry_param *entry,
                     off_t next) {
-  gsize room = reply->size - reply->used;
+  gsize space = reply->size - reply->used;
   gsize need =
       reply->plus
-          ? fuse_add_direntry_plus(reply->req, reply->buf + reply->used, room, name, entry, next)
-          : fuse_add_direntry(reply->req, reply->buf + reply->used, room, name, &entry->attr, next);
-  if (need > room)
+          ? fuse_add_direntry_plus(reply->req, reply->buf + reply->used, space, name, entry, next)
+          : fuse_add_direntry(reply->req, reply->buf + reply->used, space, name, &entry->attr, next);
+  if (need > space)
     return FALSE;
   reply->used += need;
   if (entry->ino != 0)
@@ -347,7 +347,7 @@ static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
                           .key = qfs_dir_text(dir->inode->st_ino),
                           .after = g_strdup(next->after),
                           .changes = dir->inode->changes,
-                          .doubts = fs->doubts};
+                          .generation = fs->generation};
   }
   g_mutex_unlock(&fs->lock);
   return dir->ahead;
@@ -394,7 +394,7 @@ static void ask_ahead(Ahead *ahead) {
 /* Would the engine answer the same now? Lock fs->lock. */
 static gboolean is_as_new_locked(const QfsFs *fs, const Ahead *ahead) {
   const QfsInode *inode = ahead->dir->inode;
-  return ahead->entries != NULL && inode->named && ahead->changes == inode->changes && ahead->doubts == fs->doubts;
+  return ahead->entries != NULL && inode->named && ahead->changes == inode->changes && ahead->generation == fs->generation;
 }
 
 /* --- fetching --- */
@@ -418,7 +418,7 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   g_mutex_unlock(&fs->lock);
   g_mutex_lock(&dir->lock);
   dir->changes = call->page_changes;
-  dir->doubts = call->doubts;
+  dir->generation = call->generation;
   take_page(dir, entries, call->page_first, request->more && entries->len > 0);
   g_mutex_unlock(&dir->lock);
   run_readdir(call);
@@ -447,7 +447,7 @@ static gboolean take_ahead_unlock(QfsCall *call) {
   g_mutex_unlock(&fs->lock);
   if (good) {
     dir->changes = ahead->changes;
-    dir->doubts = ahead->doubts;
+    dir->generation = ahead->generation;
     take_page(dir, g_steal_pointer(&ahead->entries), ahead->first, ahead->more);
   }
   drop_ahead_locked(dir);

@@ -115,7 +115,7 @@ static void read_record_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
     g_mutex_lock(&fs->lock);
-    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->doubts);
+    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
     g_mutex_unlock(&fs->lock);
   }
   if (call->attempts++ < ATTEMPTS_MAX &&
@@ -364,7 +364,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   gboolean drop = FALSE;
   g_mutex_lock(&fs->lock);
   mode_t mode = inode->record != NULL ? inode->record->attr.mode : 0;
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   qfs_meeting_active_locked(handle);
   if (is_cached(call))
     qfs_pages_cached_write_ended_locked(call);

@@ -21,7 +21,7 @@ static void link_done(QfsCall *call, QfsRequest *request) {
     qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
   }
   inode->blocked--;
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(inode);
   if (ok)
     ok = qfs_inode_entry_locked(fs, inode, &entry);

@@ -33,7 +33,7 @@ static void make_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   QfsInode *inode =
-      qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->doubts, FALSE);
+      qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   qfs_inode_entry_locked(fs, inode, &entry);
   qfs_inode_unref_locked(fs, inode);
   g_mutex_unlock(&fs->lock);
@@ -133,8 +133,8 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   if (inode != NULL) {
     inode->blocked--;
     if (request->status == QFS_OK && inode->named)
-      qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record, call->doubts);
-    qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+      qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record, call->generation);
+    qfs_inode_mutated_locked(fs, inode, request, call->generation);
     pins = qfs_former_begin_locked(inode, request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
@@ -204,7 +204,7 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
   if (!(call->flags & QFS_RENAME_EXCHANGE)) {
     if (target != NULL && target->named)
-      qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced, call->doubts);
+      qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced, call->generation);
     qfs_inode_lose_name_locked(fs, source, request->key);
     qfs_inode_take_name_locked(fs, source, request->key2);
   } else if (target->named && source->named) {
@@ -213,7 +213,7 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
     qfs_inode_take_name_locked(fs, source, request->key2);
     qfs_inode_take_name_locked(fs, target, request->key);
     if (request->replaced != NULL)
-      qfs_inode_learn_locked(fs, target, request->replaced, QFS_KNOWN_ALL, call->doubts);
+      qfs_inode_learn_locked(fs, target, request->replaced, QFS_KNOWN_ALL, call->generation);
   }
 }
 
@@ -228,12 +228,12 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
     renamed_locked(call, request);
   source->blocked--;
-  qfs_inode_mutated_locked(fs, source, request, call->doubts);
+  qfs_inode_mutated_locked(fs, source, request, call->generation);
   woken = qfs_inode_wake_locked(source);
   if (target != NULL) {
     target->blocked--;
     if (request->status != QFS_OK)
-      qfs_inode_doubt_locked(fs, target);
+      qfs_inode_invalidate_locked(fs, target);
     pins = qfs_former_begin_locked(target, request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))

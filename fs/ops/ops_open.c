@@ -77,8 +77,8 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
     g_mutex_lock(&fs->lock);
-    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->doubts);
-    qfs_inode_trust_locked(inode, call->stand);
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
+    qfs_inode_trust_locked(inode, call->validity);
     g_mutex_unlock(&fs->lock);
     run_open(call);
     return;
@@ -107,7 +107,7 @@ static gboolean get_first_unlock(QfsCall *call) {
   if (call->got && call->attempts++ >= 8)
     return FALSE;
   call->got = TRUE;
-  call->stand = qfs_engine_stand(call->fs->engine);
+  call->validity = qfs_engine_validity(call->fs->engine);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   g_mutex_unlock(&call->fs->lock);
   qfs_call_submit(call, request, open_record_done);
@@ -118,7 +118,7 @@ static void truncated(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   GSList *pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
@@ -333,7 +333,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   }
   g_mutex_lock(&fs->lock);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-  call->inode = qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->doubts, TRUE);
+  call->inode = qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, TRUE);
   int access = call->fi.flags & O_ACCMODE;
   QfsHandleKind kind = access == O_RDONLY   ? QFS_HANDLE_READER
                        : access == O_WRONLY ? QFS_HANDLE_WRITER
@@ -363,7 +363,7 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     run_create(call);
     return;
   }
-  call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->doubts, TRUE);
+  call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
   gboolean file = S_ISREG(call->inode->mode);
   g_mutex_unlock(&fs->lock);
   call->run = run_open;

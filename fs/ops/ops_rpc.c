@@ -37,7 +37,7 @@ static void file_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
     g_mutex_lock(&fs->lock);
-    call->inode = qfs_names_inode_locked(fs, call->name, request->record, call->doubts, TRUE);
+    call->inode = qfs_names_inode_locked(fs, call->name, request->record, call->generation, TRUE);
     g_mutex_unlock(&fs->lock);
   } else {
     call->got = TRUE;
@@ -125,7 +125,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     return;
   GSList *pins = NULL;
   g_mutex_lock(&fs->lock);
-  fs->doubts++;
+  fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (!own)
     forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));

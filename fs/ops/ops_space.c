@@ -45,7 +45,7 @@ static void record_got(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->doubts);
+  qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
   g_mutex_unlock(&fs->lock);
   qfs_call_run(call);
 }
@@ -144,7 +144,7 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   GSList *pins = NULL;
   g_mutex_lock(&fs->lock);
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
     pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL); /* always seen */
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -234,7 +234,7 @@ static void run_fallocate(QfsCall *call) {
 static void touched(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);
-  qfs_inode_mutated_locked(fs, call->inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, call->inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(call->inode);
   g_mutex_unlock(&fs->lock);
   qfs_calls_run(woken);

@@ -38,7 +38,7 @@ static void got_record(QfsCall *call, QfsRequest *request) {
   }
   g_mutex_lock(&fs->lock);
   if (request->status == QFS_OK)
-    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->doubts);
+    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(call->inode);
   call->got = call->attempts >= ATTEMPTS_MAX || request->status != QFS_OK;
   g_mutex_unlock(&fs->lock);
@@ -66,26 +66,26 @@ static gboolean is_supported(const char *name) {
 /* Without SELinux the kernel asks us for labels: `ls -l` for each file, unless it hears that there are none at all. */
 static gboolean is_label(const char *name) { return name != NULL && strcmp(name, "security.selinux") == 0; }
 
-static void reply_bytes(fuse_req_t req, const char *name, const void *bytes, gsize len, gsize room) {
+static void reply_bytes(fuse_req_t req, const char *name, const void *bytes, gsize len, gsize space) {
   if (bytes == NULL)
     fuse_reply_err(req, is_label(name) ? EOPNOTSUPP : ENODATA);
-  else if (room == 0)
+  else if (space == 0)
     fuse_reply_xattr(req, len);
-  else if (len > room)
+  else if (len > space)
     fuse_reply_err(req, ERANGE);
   else
     fuse_reply_buf(req, bytes, len);
 }
 
-static void answer(fuse_req_t req, GBytes *list, const char *name, gsize room) {
+static void answer(fuse_req_t req, GBytes *list, const char *name, gsize space) {
   gsize len = 0;
   if (name != NULL) {
     const guint8 *value = qfs_xattrs_find(list, name, &len);
-    reply_bytes(req, name, value, len, room);
+    reply_bytes(req, name, value, len, space);
     return;
   }
   GByteArray *names = qfs_xattrs_names(list, fuse_req_ctx(req)->uid == 0);
-  reply_bytes(req, NULL, names->data != NULL ? names->data : (const guint8 *)"", names->len, room);
+  reply_bytes(req, NULL, names->data != NULL ? names->data : (const guint8 *)"", names->len, space);
   g_byte_array_unref(names);
 }
 
@@ -106,7 +106,7 @@ static void run_get(QfsCall *call) {
 
 /* `name` NULL: all names. The usual case is answered without a call: the kernel asks for security.capability at each
  * O_TRUNC. */
-void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize room) {
+void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space) {
   QfsFs *fs = fuse_req_userdata(req);
   g_autoptr(GBytes) list = NULL;
   if (name != NULL && !is_supported(name)) {
@@ -118,14 +118,14 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   if (inode != NULL && inode->blocked == 0 && list_locked(inode, &list)) {
     qfs_inode_unref_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
-    answer(req, list, name, room);
+    answer(req, list, name, space);
     return;
   }
   g_mutex_unlock(&fs->lock);
   QfsCall *call = qfs_call_new(req, run_get);
   call->inode = inode;
   call->name = g_strdup(name);
-  call->size = room;
+  call->size = space;
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
@@ -139,7 +139,7 @@ static void changed(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   inode->blocked--;
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK && inode->times_ns != 0 && inode->record != NULL)
     qfs_notify_attr(fs->notify, inode->ino);
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -242,7 +242,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
   inode->blocked--;
-  qfs_inode_mutated_locked(fs, inode, request, call->doubts);
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
   if (request->status == QFS_OK)

@@ -8,7 +8,7 @@
 G_BEGIN_DECLS
 
 /* name NULL: the names of all. */
-void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize room);
+void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space);
 void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, gsize len, int flags);
 void qfs_stored_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
 /* Before a WRITE through a direct handle: the kernel takes file capabilities away only where it caches pages. Lock held;

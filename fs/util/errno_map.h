@@ -1,4 +1,4 @@
-/* errno_map.h - the one place where outcomes become errno values (DESIGN section 5). */
+/* errno_map.h - the one place where outcomes become errno values. */
 #pragma once
 
 #include "cluster/status.h"

@@ -33,7 +33,7 @@ struct QfsBlocks {
   gsize unsent;       /* bytes written since the kernel was last told to begin with them */
   GArray *owners;     /* guint32 of each block of the file: B6 */
   gboolean is_synced; /* all that was written is on stable storage */
-  GArray *free, *holes;      /* guint64 blocks: free ones, with room on the disk and without */
+  GArray *free, *holes;      /* guint64 blocks: free ones, with space on the disk and without */
   GArray *leaving, *removed; /* guint64 blocks */
   gboolean knows_no_holes;   /* the file system */
   gboolean removes_all;
@@ -284,7 +284,7 @@ void qfs_blocks_end_search(QfsBlocks *blocks) {
   blocks->is_searching = FALSE;
 }
 
-/* ---- room ---- */
+/* ---- space ---- */
 
 /* `n` blocks from `first` on. */
 static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
@@ -295,7 +295,7 @@ static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
   return FALSE;
 }
 
-void qfs_blocks_give_room(QfsBlocks *blocks, gboolean all) {
+void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all) {
   if (blocks->fd < 0 || blocks->knows_no_holes || blocks->free->len <= (all ? 0 : QFS_BLOCKS_KEPT))
     return;
   g_array_sort(blocks->free, falling);

@@ -14,8 +14,8 @@
  *  B3. Who only reads may find the block of a row that went meanwhile with other bytes in it; the next look at the row tells.
  *  B4. Blocks that nobody names, as a process that dies leaves them, are found by looking at all rows, some in each idle time.
  *      Until then the file grows.
- *  B5. Free blocks give their room back to the disk, but for QFS_BLOCKS_KEPT: small records may need it. Where the file system
- *      can't take it back, they are room for chunks, whatever the disk has left.
+ *  B5. Free blocks give their space back to the disk, but for QFS_BLOCKS_KEPT: small records may need it. Where the file system
+ *      can't take it back, they are space for chunks, whatever the disk has left.
  *  B6. A row that was damaged, or that somebody brought back, may name a block of another one. So a block is free only when
  *      the chunk goes that it was written for, as far as that is known.
  *
@@ -89,7 +89,7 @@ void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place);
 void qfs_blocks_end_search(QfsBlocks *blocks);
 
 /* B5; with `all` also of those that would be kept. */
-void qfs_blocks_give_room(QfsBlocks *blocks, gboolean all);
+void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all);
 /* Bytes that can be written to free blocks, and to nothing else, for the disk doesn't take them back. */
 guint64 qfs_blocks_spare(const QfsBlocks *blocks);
 /* Bytes that the file takes on the disk. */

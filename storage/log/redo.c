@@ -257,7 +257,7 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
 }
 
 /* A sync of bytes that lie within the file writes these alone; where it grew, its inode or the filesystem's journal, too. Zeros
- * are no entry, and where there is no room for them nothing is lost. */
+ * are no entry, and where there is no space for them nothing is lost. */
 static void grow_ahead(QfsRedo *redo) {
   static const guint8 zeros[AHEAD_BYTES];
   sqlite3_int64 size = 0;

@@ -1,7 +1,7 @@
 /* write_buffer.c - see write_buffer.h.
  *
- * A transaction begins in front, without SQLite. Its records are `staged` until commit appends them to the redo log. The
- * first call that needs the tables settles it: SQLite's transaction begins, with everything that is in front, then what was
+ * A transaction begins in the write buffer, without SQLite. Its records are `staged` until commit appends them to the redo log. The
+ * first call that needs the tables settles it: SQLite's transaction begins, with everything that is in the write buffer, then what was
  * staged, and from there on the calls go through.
  *
  * One thread at a time per object.
@@ -20,49 +20,49 @@
 
 /* A longer record goes to the tables at once. */
 #define RECORD_MAX_BYTES (QFS_INLINE_MAX + 4096)
-/* So much is in front at most ... */
-#define FRONT_MAX_BYTES (2048 * 1024)
-#define FRONT_MAX_RECORDS 4096
+/* So much is in the write buffer at most ... */
+#define BUFFER_MAX_BYTES (2048 * 1024)
+#define BUFFER_MAX_RECORDS 4096
 /* A longer transaction is SQLite's from there on: what is staged is searched from its end. */
 #define STAGED_MAX_RECORDS 512
 /* ... and from here on it is moved when there is time. Nodes at different times, lest a put should wait for all of them. */
-#define FRONT_DUE_BYTES (256 * 1024)
-#define FRONT_DUE_STAGGER (48 * 1024)
+#define BUFFER_DUE_BYTES (256 * 1024)
+#define BUFFER_DUE_STAGGER (48 * 1024)
 #define STAGGERED 5
-/* With less free on its disk nothing waits: up to 64 nodes may be there, and what waits takes room once more when it moves. */
-#define ROOMY_BYTES (64u << 20)
+/* With less free on its disk nothing waits: up to 64 nodes may be there, and what waits takes space once more when it moves. */
+#define SPACIOUS_BYTES (64u << 20)
 /* Nobody fills so much in so short a time: the next look can wait. */
 #define PLENTY_BYTES (1u << 30)
 #define PLENTY_MS 20
 /* With less than this the log of SQLite is moved whenever there is time, and its file cut: it is those who share the disk
  * that may be refused for want of it (node.c wants up to some 12 MiB before a write), and this replica does not hear of it. */
 #define TIGHT_BYTES (16u << 20)
-/* Bytes of chunks that may be in blocks, and not on stable storage, before what is in front moves, which waits for them ... */
+/* Bytes of chunks that may be in blocks, and not on stable storage, before what is in the write buffer moves, which waits for them ... */
 #define DATA_MAX_BYTES (64u << 20)
 /* ... and from where on it is moved when there is time. */
 #define DATA_DUE_BYTES (24u << 20)
 #define DATA_DUE_STAGGER (6u << 20)
-/* With little room on the disk chunks go to the free pages of SQLite's file while it has so many, else to blocks: only those
- * give their room back once they are deleted. */
+/* With little space on the disk chunks go to the free pages of SQLite's file while it has so many, else to blocks: only those
+ * give their space back once they are deleted. */
 #define PAGES_USED 256
 
-/* ---- moving what is in front into the tables ---- */
+/* ---- moving what is in the write buffer into the tables ---- */
 
-static gboolean put_intent(QfsFront *self, const QfsIntent *intent, GError **error) {
+static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError **error) {
   if (intent->records != NULL)
     return BROKEN(storage_intent_lost) ||
-           qfs_front_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
-  return BROKEN(storage_intent_stays) || qfs_front_ops(self)->intent_remove(self->tables, intent->id, error);
+           qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
+  return BROKEN(storage_intent_stays) || qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
 }
 
-static gboolean put_into_tables(QfsFront *self, const QfsChanges *changes, GError **error) {
+static gboolean put_into_tables(QfsWriteBuffer *self, const QfsChanges *changes, GError **error) {
   QfsApplyResult result;
   for (guint i = 0; i < changes->chunks->len; i++)
     if (!qfs_chunk_store_put_placed(self->tables, &g_array_index(changes->chunks, QfsPlaced, i), error))
       return FALSE;
   /* What is known to be newer than the row, which may be damaged. */
   for (guint i = 0; i < changes->records->len; i++)
-    if (!qfs_front_ops(self)->record_apply(self->tables, changes->records->pdata[i], TRUE, &result, error))
+    if (!qfs_buffer_ops(self)->record_apply(self->tables, changes->records->pdata[i], TRUE, &result, error))
       return FALSE;
   for (guint i = 0; i < changes->intents->len; i++)
     if (!put_intent(self, changes->intents->pdata[i], error))
@@ -78,16 +78,16 @@ static guint64 new_salt(void) {
 }
 
 /* From here on the transaction is SQLite's. */
-static gboolean settle(QfsFront *self, GError **error) {
+static gboolean settle(QfsWriteBuffer *self, GError **error) {
   if (self->is_settled)
     return TRUE;
-  if (!qfs_front_ops(self)->begin(self->tables, error))
+  if (!qfs_buffer_ops(self)->begin(self->tables, error))
     return FALSE;
   self->is_settled = TRUE;
-  g_autoptr(QfsChanges) front = qfs_memtable_all(self->front);
+  g_autoptr(QfsChanges) buffer = qfs_memtable_all(self->buffer);
   for (guint i = 0; i < self->replaced->len; i++) {
     const QfsPlaced *placed = &g_array_index(self->replaced, QfsPlaced, i);
-    qfs_blocks_remove(qfs_front_blocks(self), &placed->chunk, placed->place);
+    qfs_blocks_remove(qfs_buffer_blocks(self), &placed->chunk, placed->place);
   }
   self->next_salt = BROKEN(storage_redo_not_void) && self->salt != 0 && !self->in_doubt ? self->salt
                     : BROKEN(storage_redo_for_older_tables) && self->salt != 0 && !self->in_doubt &&
@@ -95,7 +95,7 @@ static gboolean settle(QfsFront *self, GError **error) {
                         ? self->salt
                         : new_salt(); /* F2: what comes to the log after this transaction counts
                                          only where it is there */
-  if ((BROKEN(storage_front_overtaken) || put_into_tables(self, front, error)) &&
+  if ((BROKEN(storage_front_overtaken) || put_into_tables(self, buffer, error)) &&
       put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
     return TRUE;
@@ -103,7 +103,7 @@ static gboolean settle(QfsFront *self, GError **error) {
   return FALSE;
 }
 
-static void look_for_room(QfsFront *self) {
+static void look_for_space(QfsWriteBuffer *self) {
   struct timespec now;
   struct statvfs disk;
   clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
@@ -113,59 +113,59 @@ static void look_for_room(QfsFront *self) {
   self->looked_ms = now_ms;
   const gboolean is_known = statvfs(self->dir, &disk) == 0;
   const guint64 left = is_known ? (guint64)disk.f_bavail * disk.f_frsize : 0;
-  self->is_roomy = left >= ROOMY_BYTES;
+  self->is_spacious = left >= SPACIOUS_BYTES;
   self->is_plenty = left >= PLENTY_BYTES;
   self->is_tight = is_known && left < TIGHT_BYTES;
   qfs_connection_set_tight(qfs_connection(self->tables), self->is_tight);
   gint64 pages = 0;
-  self->has_pages = !self->is_roomy &&
+  self->has_pages = !self->is_spacious &&
                     qfs_connection_number(qfs_connection(self->tables), "PRAGMA freelist_count", &pages, NULL) &&
                     pages >= PAGES_USED;
 }
 
-static gboolean commit_settled(QfsFront *self, gboolean durable, GError **error) {
+static gboolean commit_settled(QfsWriteBuffer *self, gboolean durable, GError **error) {
   const gboolean syncs =
       durable || (self->is_promised && !BROKEN(storage_promise_overwritten)) || self->sync_always;
   self->are_tables_synced = FALSE;
-  self->in_doubt = !qfs_front_ops(self)->commit(self->tables, syncs, error);
+  self->in_doubt = !qfs_buffer_ops(self)->commit(self->tables, syncs, error);
   if (self->in_doubt)
     return FALSE;
   self->are_tables_synced = syncs;
   self->is_promised = FALSE;
   qfs_redo_restart(self->redo, self->salt = self->next_salt);
   self->is_settled = FALSE;
-  qfs_memtable_clear(self->front);
+  qfs_memtable_clear(self->buffer);
   g_array_set_size(self->replaced, 0);
-  self->front_change = (QfsFrontChange){0};
+  self->buffer_change = (QfsBufferChange){0};
   self->data_bytes = 0;
-  look_for_room(self);
-  if (!self->is_roomy)
+  look_for_space(self);
+  if (!self->is_spacious)
     qfs_redo_delete(self->redo);
   if (self->is_tight) /* deletes in a row leave no time for it, and their logs would fill the disk */
     qfs_connection_checkpoint(qfs_connection(self->tables), FALSE, NULL);
   return TRUE;
 }
 
-static void end_stage(QfsFront *self) {
+static void end_stage(QfsWriteBuffer *self) {
   qfs_changes_clear(self->staged);
-  self->staged_change = (QfsFrontChange){0};
+  self->staged_change = (QfsBufferChange){0};
 }
 
-static void drop(QfsFront *self) {
+static void drop(QfsWriteBuffer *self) {
   if (self->is_settled)
-    qfs_front_ops(self)->rollback(self->tables);
+    qfs_buffer_ops(self)->rollback(self->tables);
   self->is_settled = self->is_broken = FALSE;
   /* In doubt, rows may name them until another transaction has taken the place of that one. */
   if (self->in_doubt)
     g_array_append_vals(self->replaced, self->staged->chunks->data, self->staged->chunks->len);
   for (guint i = 0; !self->in_doubt && i < self->staged->chunks->len; i++)
-    qfs_blocks_take_back(qfs_front_blocks(self), g_array_index(self->staged->chunks, QfsPlaced, i).place);
+    qfs_blocks_take_back(qfs_buffer_blocks(self), g_array_index(self->staged->chunks, QfsPlaced, i).place);
   end_stage(self);
 }
 
 /* A transaction of its own. */
-static gboolean flush(QfsFront *self, GError **error) {
-  if (qfs_memtable_size(self->front) == 0)
+static gboolean flush(QfsWriteBuffer *self, GError **error) {
+  if (qfs_memtable_size(self->buffer) == 0)
     return TRUE;
   if (settle(self, error) && commit_settled(self, FALSE, error))
     return TRUE;
@@ -174,19 +174,19 @@ static gboolean flush(QfsFront *self, GError **error) {
 }
 
 /* Before the tables are read beyond one record. */
-gboolean qfs_front_look(QfsFront *self, GError **error) {
-  if (!qfs_front_is_writer(self) || self->is_settled)
+gboolean qfs_buffer_look(QfsWriteBuffer *self, GError **error) {
+  if (!qfs_buffer_is_writer(self) || self->is_settled)
     return TRUE;
   if (!self->in_transaction)
     return flush(self, error);
-  return (qfs_changes_count(self->staged) == 0 && qfs_memtable_size(self->front) == 0) || settle(self, error);
+  return (qfs_changes_count(self->staged) == 0 && qfs_memtable_size(self->buffer) == 0) || settle(self, error);
 }
 
 /* ---- transactions ---- */
 
 static gboolean begin(QfsReplica *replica, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
-  g_assert(qfs_front_is_writer(self) && !self->in_transaction);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
   if (!qfs_connection_is_usable(qfs_connection(self->tables), error))
     return FALSE;
   self->in_transaction = TRUE;
@@ -195,41 +195,41 @@ static gboolean begin(QfsReplica *replica, GError **error) {
 }
 
 static void rollback(QfsReplica *replica) {
-  QfsFront *self = qfs_front_of(replica);
-  if (qfs_front_is_writer(self))
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  if (qfs_buffer_is_writer(self))
     drop(self);
   self->in_transaction = FALSE;
 }
 
-static gboolean is_front_open(const QfsFront *self) { return self->salt != 0 && self->is_roomy && !self->in_doubt; }
+static gboolean is_buffer_open(const QfsWriteBuffer *self) { return self->salt != 0 && self->is_spacious && !self->in_doubt; }
 
-static gboolean fits_in_front(const QfsFront *self) {
-  return is_front_open(self) && qfs_redo_size(self->redo) + qfs_redo_entry_size(self->staged) <= FRONT_MAX_BYTES &&
-         qfs_memtable_size(self->front) + qfs_changes_count(self->staged) <= FRONT_MAX_RECORDS &&
+static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
+  return is_buffer_open(self) && qfs_redo_size(self->redo) + qfs_redo_entry_size(self->staged) <= BUFFER_MAX_BYTES &&
+         qfs_memtable_size(self->buffer) + qfs_changes_count(self->staged) <= BUFFER_MAX_RECORDS &&
          self->data_bytes <= DATA_MAX_BYTES;
 }
 
-/* May the transaction wait in front, as far as stable storage goes? */
-static gboolean may_wait(const QfsFront *self, gboolean durable) {
+/* May the transaction wait in the write buffer, as far as stable storage goes? */
+static gboolean may_wait(const QfsWriteBuffer *self, gboolean durable) {
   return !self->is_settled &&
          (!durable || self->are_tables_synced || BROKEN(storage_redo_before_its_tables));
 }
 
 /* F3, where the tables are synced. */
-static gboolean sync_front(QfsFront *self, GError **error) {
+static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
   self->is_promised |= qfs_redo_size(self->redo) > 0;
-  return !qfs_sqlite_replica_syncs() || (qfs_blocks_sync(qfs_front_blocks(self)) && qfs_redo_sync(self->redo)) ||
+  return !qfs_sqlite_replica_syncs() || (qfs_blocks_sync(qfs_buffer_blocks(self)) && qfs_redo_sync(self->redo)) ||
          qfs_connection_give_up(qfs_connection(self->tables), error, "the redo log can't be synced");
 }
 
-static void put_in_front(QfsFront *self, const QfsChanges *changes) {
-  qfs_memtable_put(self->front, changes, self->replaced);
+static void put_in_buffer(QfsWriteBuffer *self, const QfsChanges *changes) {
+  qfs_memtable_put(self->buffer, changes, self->replaced);
   for (guint i = 0; i < changes->chunks->len; i++)
     self->data_bytes += qfs_place_length(g_array_index(changes->chunks, QfsPlaced, i).place);
 }
 
 static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   if (self->is_broken)
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
@@ -237,15 +237,15 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
   durable |= self->sync_always;
   const gboolean waits =
       may_wait(self, durable) && (qfs_changes_count(self->staged) == 0 ||
-                                  (fits_in_front(self) && qfs_redo_append(self->redo, self->staged)));
-  if (waits && durable && !BROKEN(storage_front_not_durable) && !sync_front(self, error)) {
+                                  (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
+  if (waits && durable && !BROKEN(storage_front_not_durable) && !sync_buffer(self, error)) {
     return FALSE;
   } else if (waits) {
-    put_in_front(self, self->staged);
-    self->front_change.records += self->staged_change.records;
-    self->front_change.tombstones += self->staged_change.tombstones;
-    self->front_change.chunks += self->staged_change.chunks;
-    self->front_change.value_bytes += self->staged_change.value_bytes;
+    put_in_buffer(self, self->staged);
+    self->buffer_change.records += self->staged_change.records;
+    self->buffer_change.tombstones += self->staged_change.tombstones;
+    self->buffer_change.chunks += self->staged_change.chunks;
+    self->buffer_change.value_bytes += self->staged_change.value_bytes;
   } else if (!settle(self, error) || !commit_settled(self, durable, error)) {
     return FALSE;
   }
@@ -256,20 +256,20 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
 
 /* ---- what writes ---- */
 
-static gboolean wrote(QfsFront *self, gboolean ok) {
+static gboolean wrote(QfsWriteBuffer *self, gboolean ok) {
   self->is_broken |= !ok;
   return ok;
 }
 
 /* `record` takes the place of `old`. */
-static void count(QfsFrontChange *change, QfsCounted old, const QfsRecord *record) {
+static void count(QfsBufferChange *change, QfsCounted old, const QfsRecord *record) {
   change->tombstones += (record->kind == QFS_KIND_TOMBSTONE) - (old.kind == QFS_KIND_TOMBSTONE);
   change->records += (record->kind != QFS_KIND_TOMBSTONE) - (old.kind >= 0 && old.kind != QFS_KIND_TOMBSTONE);
   change->value_bytes += (gint64)qfs_record_value_bytes(record) - (gint64)old.value_bytes;
 }
 
-static gboolean stage(QfsFront *self, const QfsRecord *record, QfsApplyResult *out_result, GError **error) {
-  g_autoptr(QfsRecord) known = qfs_front_find(self, record->key);
+static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyResult *out_result, GError **error) {
+  g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
   QfsVerdict verdict;
   if (known != NULL)
     verdict = BROKEN(storage_no_last_writer)
@@ -287,27 +287,27 @@ static gboolean stage(QfsFront *self, const QfsRecord *record, QfsApplyResult *o
 
 static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gboolean force, QfsApplyResult *out_result,
                              GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   if (!force && !self->is_settled && !self->is_broken && self->staged->records->len < STAGED_MAX_RECORDS &&
       qfs_redo_record_size(record) <= RECORD_MAX_BYTES)
     return wrote(self, stage(self, record, out_result, error));
   return wrote(self, settle(self, error) &&
-                         qfs_front_ops(self)->record_apply(self->tables, record, force, out_result, error));
+                         qfs_buffer_ops(self)->record_apply(self->tables, record, force, out_result, error));
 }
 
 /* Goes through to the tables, which have everything then. */
 #define WRITE(name, ...)                                                                                              \
-  QfsFront *self = qfs_front_of(replica);                                                                             \
+  QfsWriteBuffer *self = qfs_buffer_of(replica);                                                                             \
   g_assert(self->in_transaction);                                                                                     \
-  return wrote(self, settle(self, error) && qfs_front_ops(self)->name(self->tables, __VA_ARGS__))
+  return wrote(self, settle(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__))
 /* The same of what reads. */
 #define LOOK(name, ...)                                                                                               \
-  QfsFront *self = qfs_front_of(replica);                                                                             \
-  return qfs_front_look(self, error) && qfs_front_ops(self)->name(self->tables, __VA_ARGS__)
+  QfsWriteBuffer *self = qfs_buffer_of(replica);                                                                             \
+  return qfs_buffer_look(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__)
 /* What is only in the tables. */
 #define PASS(name, ...)                                                                                               \
-  return qfs_front_ops(qfs_front_of(replica))->name(qfs_front_of(replica)->tables, __VA_ARGS__)
+  return qfs_buffer_ops(qfs_buffer_of(replica))->name(qfs_buffer_of(replica)->tables, __VA_ARGS__)
 
 static gboolean meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **error) {
   WRITE(meta_store, meta, error);
@@ -315,18 +315,18 @@ static gboolean meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError 
 static gboolean record_remove(QfsReplica *replica, const char *key, GError **error) {
   WRITE(record_remove, key, error);
 }
-/* Where the disk has little room there may be some in the file of blocks, which nobody else can use (chunk_file.h B5). */
-static gboolean has_place(const QfsFront *self) {
-  return is_front_open(self) ||
-         (!self->is_roomy && !self->in_doubt && (!self->has_pages || qfs_blocks_spare(qfs_front_blocks(self)) > 0));
+/* Where the disk has little space there may be some in the file of blocks, which nobody else can use (chunk_file.h B5). */
+static gboolean has_place(const QfsWriteBuffer *self) {
+  return is_buffer_open(self) ||
+         (!self->is_spacious && !self->in_doubt && (!self->has_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
 }
 
 /* Its bytes go to a block, where they stay. FALSE: not here. */
-static gboolean stage_chunk(QfsFront *self, const QfsChunk *chunk) {
+static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
   if (self->is_settled || self->is_broken || !has_place(self) || self->staged->chunks->len >= STAGED_MAX_RECORDS ||
       chunk->data == NULL || g_bytes_get_size(chunk->data) < QFS_BLOCKS_MIN_BYTES)
     return FALSE;
-  QfsPlaced placed = {.chunk = *chunk, .place = qfs_blocks_write(qfs_front_blocks(self), chunk)};
+  QfsPlaced placed = {.chunk = *chunk, .place = qfs_blocks_write(qfs_buffer_blocks(self), chunk)};
   placed.chunk.data = NULL;
   if (placed.place == 0)
     return FALSE;
@@ -337,10 +337,10 @@ static gboolean stage_chunk(QfsFront *self, const QfsChunk *chunk) {
 }
 
 static gboolean chunk_put(QfsReplica *replica, const QfsChunk *chunk, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   return stage_chunk(self, chunk) ||
-         wrote(self, settle(self, error) && qfs_front_ops(self)->chunk_put(self->tables, chunk, error));
+         wrote(self, settle(self, error) && qfs_buffer_ops(self)->chunk_put(self->tables, chunk, error));
 }
 static gboolean chunk_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 keep, GError **error) {
   WRITE(chunk_trim, object, index, keep, error);
@@ -351,32 +351,32 @@ static gboolean chunk_remove(QfsReplica *replica, QfsObjectId object, guint64 in
 static gboolean object_drop(QfsReplica *replica, QfsObjectId object, guint limit, gboolean *out_more, GError **error) {
   WRITE(object_drop, object, limit, out_more, error);
 }
-static gboolean record_mend(QfsReplica *replica, const char *key, guint64 print, const QfsRecord *record,
+static gboolean record_repair(QfsReplica *replica, const char *key, guint64 print, const QfsRecord *record,
                             gboolean *out_done, GError **error) {
-  WRITE(record_mend, key, print, record, out_done, error);
+  WRITE(record_repair, key, print, record, out_done, error);
 }
-static gboolean chunk_mend(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
+static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
                            gboolean *out_done, GError **error) {
-  WRITE(chunk_mend, id, print, chunk, out_done, error);
+  WRITE(chunk_repair, id, print, chunk, out_done, error);
 }
 /* `records` NULL: it is removed. */
-static gboolean stage_intent(QfsFront *self, guint64 id, GPtrArray *records) {
+static gboolean stage_intent(QfsWriteBuffer *self, guint64 id, GPtrArray *records) {
   if (self->is_settled || self->is_broken)
     return FALSE;
   g_ptr_array_add(self->staged->intents, qfs_intent_new(id, records));
   return TRUE;
 }
 static gboolean intent_put(QfsReplica *replica, guint64 id, GPtrArray *records, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction && records->len > 0);
   return stage_intent(self, id, records) ||
-         wrote(self, settle(self, error) && qfs_front_ops(self)->intent_put(self->tables, id, records, error));
+         wrote(self, settle(self, error) && qfs_buffer_ops(self)->intent_put(self->tables, id, records, error));
 }
 static gboolean intent_remove(QfsReplica *replica, guint64 id, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   return stage_intent(self, id, NULL) ||
-         wrote(self, settle(self, error) && qfs_front_ops(self)->intent_remove(self->tables, id, error));
+         wrote(self, settle(self, error) && qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
 }
 static gboolean wipe(QfsReplica *replica, GError **error) {
   WRITE(wipe, error);
@@ -425,40 +425,40 @@ static gboolean chunk_walk(QfsReplica *replica, const QfsChunk *after, const Qfs
   LOOK(chunk_walk, after, until, whole, limit, out, bad, out_more, error);
 }
 static const QfsBadRow *bad_row(QfsReplica *replica) {
-  return qfs_front_ops(qfs_front_of(replica))->bad_row(qfs_front_of(replica)->tables);
+  return qfs_buffer_ops(qfs_buffer_of(replica))->bad_row(qfs_buffer_of(replica)->tables);
 }
 static QfsFileWatch *watch(QfsReplica *replica) {
-  return qfs_front_ops(qfs_front_of(replica))->watch(qfs_front_of(replica)->tables);
+  return qfs_buffer_ops(qfs_buffer_of(replica))->watch(qfs_buffer_of(replica)->tables);
 }
-static gboolean discard_aside(QfsReplica *replica) {
-  return qfs_front_ops(qfs_front_of(replica))->discard_aside(qfs_front_of(replica)->tables);
+static gboolean discard_quarantine(QfsReplica *replica) {
+  return qfs_buffer_ops(qfs_buffer_of(replica))->discard_quarantine(qfs_buffer_of(replica)->tables);
 }
 
 /* ---- keeping it small ---- */
 
-/* On a full disk it is the checkpoint that makes room for what is in front. */
+/* On a full disk it is the checkpoint that makes space for what is in the write buffer. */
 static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_autoptr(GError) local = NULL;
-  g_assert(qfs_front_is_writer(self) && !self->in_transaction);
-  look_for_room(self);
+  g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
+  look_for_space(self);
   everything = everything || (self->is_tight && qfs_connection_file_size(qfs_connection(self->tables), "replica.db-wal") > 0);
   const gboolean due = everything || qfs_redo_size(self->redo) >= self->due || self->data_bytes >= self->data_due;
   if (!due || flush(self, &local))
-    return qfs_front_ops(self)->checkpoint(self->tables, everything, error);
+    return qfs_buffer_ops(self)->checkpoint(self->tables, everything, error);
   if (everything && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
-    return qfs_front_ops(self)->checkpoint(self->tables, TRUE, error) && flush(self, error) &&
-           qfs_front_ops(self)->checkpoint(self->tables, TRUE, error);
+    return qfs_buffer_ops(self)->checkpoint(self->tables, TRUE, error) && flush(self, error) &&
+           qfs_buffer_ops(self)->checkpoint(self->tables, TRUE, error);
   g_propagate_error(error, g_steal_pointer(&local));
   return FALSE;
 }
 
 /* Where nobody counted while it came. */
-static gboolean count_front(QfsFront *self, QfsFrontChange *out_change, GError **error) {
-  g_autoptr(QfsChanges) front = qfs_memtable_all(qfs_front_memtable(self));
-  *out_change = (QfsFrontChange){.chunks = front->chunks->len};
-  for (guint i = 0; i < front->records->len; i++) {
-    const QfsRecord *record = front->records->pdata[i];
+static gboolean count_buffer(QfsWriteBuffer *self, QfsBufferChange *out_change, GError **error) {
+  g_autoptr(QfsChanges) buffer = qfs_memtable_all(qfs_buffer_memtable(self));
+  *out_change = (QfsBufferChange){.chunks = buffer->chunks->len};
+  for (guint i = 0; i < buffer->records->len; i++) {
+    const QfsRecord *record = buffer->records->pdata[i];
     QfsCounted stored;
     if (!qfs_record_store_counted(self->tables, record->key, &stored, error))
       return FALSE;
@@ -468,14 +468,14 @@ static gboolean count_front(QfsFront *self, QfsFrontChange *out_change, GError *
 }
 
 static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   QfsReplicaStats stats;
-  QfsFrontChange change = {self->front_change.records + self->staged_change.records,
-                           self->front_change.tombstones + self->staged_change.tombstones,
-                           self->front_change.chunks + self->staged_change.chunks,
-                           self->front_change.value_bytes + self->staged_change.value_bytes};
-  if (!qfs_front_ops(self)->stats(self->tables, &stats, error) ||
-      (!qfs_front_is_writer(self) && !count_front(self, &change, error)))
+  QfsBufferChange change = {self->buffer_change.records + self->staged_change.records,
+                           self->buffer_change.tombstones + self->staged_change.tombstones,
+                           self->buffer_change.chunks + self->staged_change.chunks,
+                           self->buffer_change.value_bytes + self->staged_change.value_bytes};
+  if (!qfs_buffer_ops(self)->stats(self->tables, &stats, error) ||
+      (!qfs_buffer_is_writer(self) && !count_buffer(self, &change, error)))
     return FALSE;
   if (!self->is_settled) {
     stats.records = (guint64)MAX((gint64)stats.records + change.records, 0);
@@ -483,49 +483,49 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
     stats.value_bytes = (guint64)MAX((gint64)stats.value_bytes + change.value_bytes, 0);
     stats.chunks += (guint64)change.chunks; /* one that is put again counts twice until it has moved */
   }
-  stats.owed += qfs_front_is_writer(self) ? qfs_redo_size(self->redo) : 0;
+  stats.owed += qfs_buffer_is_writer(self) ? qfs_redo_size(self->redo) : 0;
   *out_stats = stats;
   return TRUE;
 }
 
 /* ---- life ---- */
 
-static void close_front(QfsReplica *replica) {
-  QfsFront *self = qfs_front_of(replica);
-  if (qfs_front_is_writer(self)) {
+static void close_buffer(QfsReplica *replica) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  if (qfs_buffer_is_writer(self)) {
     drop(self);
     /* Where it can't be moved it stays in the log, for the next opening. Of a replica that was moved, the path leads to another's. */
     if (flush(self, NULL) && self->salt != 0 && !qfs_file_watch_is_moved(watch(replica), NULL))
       qfs_redo_delete(self->redo);
-    qfs_memtable_set_writer(self->front, FALSE);
+    qfs_memtable_set_writer(self->buffer, FALSE);
     qfs_changes_free(self->staged);
     g_array_unref(self->replaced);
   }
   qfs_redo_free(self->redo);
   qfs_replica_close(self->tables);
-  qfs_memtable_release(self->front);
+  qfs_memtable_release(self->buffer);
   qfs_memtable_release(self->left);
   g_free(self->dir);
   g_free(self);
 }
 
-static const QfsReplicaOps front_ops = {
-    .close = close_front,
+static const QfsReplicaOps buffer_ops = {
+    .close = close_buffer,
     .begin = begin,
     .commit = commit,
     .rollback = rollback,
     .meta_load = meta_load,
     .meta_store = meta_store,
-    .record_get = qfs_front_record_get,
+    .record_get = qfs_buffer_record_get,
     .record_apply = record_apply,
     .record_remove = record_remove,
     .record_scan = record_scan,
-    .record_list = qfs_front_record_list,
-    .numbered = qfs_front_numbered,
+    .record_list = qfs_buffer_record_list,
+    .numbered = qfs_buffer_numbered,
     .count_after = count_after,
     .tombstone_scan = tombstone_scan,
     .chunk_put = chunk_put,
-    .chunk_get = qfs_front_chunk_get,
+    .chunk_get = qfs_buffer_chunk_get,
     .chunk_trim = chunk_trim,
     .chunk_remove = chunk_remove,
     .object_drop = object_drop,
@@ -533,22 +533,22 @@ static const QfsReplicaOps front_ops = {
     .record_walk = record_walk,
     .bad_row = bad_row,
     .record_print = record_print,
-    .record_mend = record_mend,
+    .record_repair = record_repair,
     .chunk_exact = chunk_exact,
     .chunk_print = chunk_print,
-    .chunk_mend = chunk_mend,
+    .chunk_repair = chunk_repair,
     .chunk_walk = chunk_walk,
-    .chunk_list = qfs_front_chunk_list,
+    .chunk_list = qfs_buffer_chunk_list,
     .object_records = object_records,
     .intent_put = intent_put,
-    .intent_get = qfs_front_intent_get,
+    .intent_get = qfs_buffer_intent_get,
     .intent_remove = intent_remove,
-    .intent_list = qfs_front_intent_list,
+    .intent_list = qfs_buffer_intent_list,
     .wipe = wipe,
     .checkpoint = checkpoint,
     .stats = stats,
     .watch = watch,
-    .discard_aside = discard_aside,
+    .discard_quarantine = discard_quarantine,
 };
 
 /* Of the file, not of its path: directories may be exchanged while they are open. */
@@ -559,39 +559,39 @@ static char *identify(const char *dir) {
                                 : g_strdup(dir); /* in memory */
 }
 
-static QfsFront *front_new(const char *dir, QfsReplica *tables) {
+static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
   g_autofree char *file = identify(dir);
-  QfsFront *self = g_new0(QfsFront, 1);
-  self->base.ops = &front_ops;
+  QfsWriteBuffer *self = g_new0(QfsWriteBuffer, 1);
+  self->base.ops = &buffer_ops;
   self->tables = tables;
   self->dir = g_strdup(dir);
-  self->front = qfs_memtable_get(file);
+  self->buffer = qfs_memtable_get(file);
   return self;
 }
 
-/* What an earlier writer left in the log when it died. On a full disk it stays in front: there it can be read, and deletes
+/* What an earlier writer left in the log when it died. On a full disk it stays in the write buffer: there it can be read, and deletes
  * must go on. */
-static gboolean take_over(QfsFront *self, GError **error) {
+static gboolean take_over(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) left = qfs_changes_new();
   g_autoptr(GError) local = NULL;
   if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
     return FALSE;
   if (self->salt != 0 && !BROKEN(storage_redo_not_replayed) &&
-      !qfs_redo_load(self->redo, self->salt, qfs_front_blocks(self), left))
+      !qfs_redo_load(self->redo, self->salt, qfs_buffer_blocks(self), left))
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                     "its redo log can't be read");
   qfs_redo_cut(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
-    if (!qfs_blocks_inherit(qfs_front_blocks(self), &g_array_index(left->chunks, QfsPlaced, i)))
+    if (!qfs_blocks_inherit(qfs_buffer_blocks(self), &g_array_index(left->chunks, QfsPlaced, i)))
       return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                       "the bytes of its chunks can't be written again");
-  put_in_front(self, left);
+  put_in_buffer(self, left);
   self->is_promised = qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced); /* it may have been */
-  look_for_room(self);
+  look_for_space(self);
   if (flush(self, &local))
     return TRUE;
   if (g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
-    return count_front(self, &self->front_change, error);
+    return count_buffer(self, &self->buffer_change, error);
   g_propagate_error(error, g_steal_pointer(&local));
   return FALSE;
 }
@@ -600,23 +600,23 @@ QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean crea
   QfsReplica *tables = qfs_tables_open(dir, node, create, sync_always, error);
   if (tables == NULL)
     return NULL;
-  QfsFront *self = front_new(dir, tables);
+  QfsWriteBuffer *self = buffer_new(dir, tables);
   self->redo = qfs_redo_new(dir);
   self->staged = qfs_changes_new();
   self->replaced = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
   self->sync_always = sync_always;
-  self->due = FRONT_DUE_BYTES + FRONT_DUE_STAGGER * (node % STAGGERED);
+  self->due = BUFFER_DUE_BYTES + BUFFER_DUE_STAGGER * (node % STAGGERED);
   self->data_due = DATA_DUE_BYTES + DATA_DUE_STAGGER * (node % STAGGERED);
-  qfs_memtable_set_writer(self->front, TRUE);
+  qfs_memtable_set_writer(self->buffer, TRUE);
   if (take_over(self, error))
     return &self->base;
-  qfs_memtable_clear(self->front); /* it stays in the log as it was */
+  qfs_memtable_clear(self->buffer); /* it stays in the log as it was */
   self->salt = 0;
-  close_front(&self->base);
+  close_buffer(&self->base);
   return NULL;
 }
 
 QfsReplica *qfs_sqlite_replica_open_reader(const char *dir, GError **error) {
   QfsReplica *tables = qfs_tables_open_reader(dir, error);
-  return tables != NULL ? &front_new(dir, tables)->base : NULL;
+  return tables != NULL ? &buffer_new(dir, tables)->base : NULL;
 }

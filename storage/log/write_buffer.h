@@ -7,16 +7,16 @@
  *
  * Invariants
  *  F1. A commit that is not durable survives the death of the process once it returned, as a commit of SQLite does.
- *  F2. What is in front was committed after everything in the tables: they never show a later transaction without an earlier
+ *  F2. What is in the write buffer was committed after everything in the tables: they never show a later transaction without an earlier
  *      one, also after a loss of power.
- *  F3. After commit(durable) all that is in front is on stable storage, with the state of the tables that it counts for. Where
+ *  F3. After commit(durable) all that is in the write buffer is on stable storage, with the state of the tables that it counts for. Where
  *      that state is there already, a sync of the redo log is enough; else all moves, and the tables are synced. What was
  *      promised so is never overwritten in the log before the tables have it there.
- *  F4. Where the redo log can't be written, or the disk has little room, SQLite is.
+ *  F4. Where the redo log can't be written, or the disk has little space, SQLite is.
  *
  * Chunks wait there, too: their bytes are in blocks from the start (chunk_file.h), and the log has only where.
  *
- * A reader sees what is in front by record_get, record_list, directory, chunk_get, chunk_list, intent_get and intent_list; its
+ * A reader sees what is in the write buffer by record_get, record_list, directory, chunk_get, chunk_list, intent_get and intent_list; its
  * scans (record_scan, tombstone_scan, record_walk, object_records, chunk_scan, chunk_walk) see the tables, as somebody with the
  * sqlite3 shell does.
  * Here is where qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader are. Threading: replica.h.

@@ -1,6 +1,6 @@
-/* write_buffer_read.c - reading what is in front together with what the tables have; see write_buffer.h.
+/* write_buffer_read.c - reading what is in the write buffer together with what the tables have; see write_buffer.h.
  *
- * What is in front is looked at first: what moves into the tables meanwhile is in one of both.
+ * What is in the write buffer is looked at first: what moves into the tables meanwhile is in one of both.
  *
  * One thread at a time per object.
  */
@@ -12,7 +12,7 @@
 #include <string.h>
 
 /* Nobody writes: what the last writer left in the log when it died. */
-static QfsMemtable *load_left(QfsFront *self) {
+static QfsMemtable *load_left(QfsWriteBuffer *self) {
   g_autoptr(QfsRedo) redo = qfs_redo_new(self->dir);
   g_autoptr(QfsChanges) changes = qfs_changes_new();
   g_autoptr(GArray) replaced = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
@@ -21,31 +21,31 @@ static QfsMemtable *load_left(QfsFront *self) {
     self->left = qfs_memtable_get(NULL);
   qfs_memtable_clear(self->left);
   if (qfs_meta_load_salt(qfs_connection(self->tables), &salt, NULL) && salt != 0)
-    qfs_redo_load(redo, salt, qfs_front_blocks(self), changes);
+    qfs_redo_load(redo, salt, qfs_buffer_blocks(self), changes);
   qfs_memtable_put(self->left, changes, replaced);
   return self->left;
 }
 
-QfsMemtable *qfs_front_memtable(QfsFront *self) {
-  return qfs_front_is_writer(self) || qfs_memtable_has_writer(self->front) ? self->front : load_left(self);
+QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self) {
+  return qfs_buffer_is_writer(self) || qfs_memtable_has_writer(self->buffer) ? self->buffer : load_left(self);
 }
 
-/* Of this transaction, or in front; NULL: neither. */
-QfsRecord *qfs_front_find(QfsFront *self, const char *key) {
-  for (guint i = qfs_front_is_writer(self) ? self->staged->records->len : 0; i-- > 0;)
+/* Of this transaction, or in the write buffer; NULL: neither. */
+QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key) {
+  for (guint i = qfs_buffer_is_writer(self) ? self->staged->records->len : 0; i-- > 0;)
     if (strcmp(((QfsRecord *)self->staged->records->pdata[i])->key, key) == 0)
       return qfs_record_ref(self->staged->records->pdata[i]);
-  return qfs_memtable_find(qfs_front_memtable(self), key);
+  return qfs_memtable_find(qfs_buffer_memtable(self), key);
 }
 
-gboolean qfs_front_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record, GError **error) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   QfsRecord *record =
-      self->is_settled || (BROKEN(storage_front_unread) && !qfs_front_is_writer(self))
+      self->is_settled || (BROKEN(storage_front_unread) && !qfs_buffer_is_writer(self))
           ? NULL
-          : qfs_front_find(self, key);
+          : qfs_buffer_find(self, key);
   if (record == NULL)
-    return qfs_front_ops(self)->record_get(self->tables, key, out_record, error);
+    return qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error);
   *out_record = record;
   return TRUE;
 }
@@ -67,69 +67,69 @@ static QfsRecord *listed(const QfsRecord *record, gboolean whole) {
   return copy;
 }
 
-/* Two listings in the order of names become one; of equal names `front` counts. Takes what both have. */
-static void merge(GPtrArray *rows, GPtrArray *front, gboolean whole, GPtrArray *out) {
+/* Two listings in the order of names become one; of equal names `buffer` counts. Takes what both have. */
+static void merge(GPtrArray *rows, GPtrArray *buffer, gboolean whole, GPtrArray *out) {
   guint i = 0, j = 0;
-  while (i < rows->len || j < front->len) {
+  while (i < rows->len || j < buffer->len) {
     const int order = i == rows->len    ? 1
-                      : j == front->len ? -1
-                                        : strcmp(name_of(rows->pdata[i]), name_of(front->pdata[j]));
+                      : j == buffer->len ? -1
+                                        : strcmp(name_of(rows->pdata[i]), name_of(buffer->pdata[j]));
     if (order < 0) {
       g_ptr_array_add(out, qfs_record_ref(rows->pdata[i++]));
       continue;
     }
-    g_ptr_array_add(out, listed(front->pdata[j++], whole));
+    g_ptr_array_add(out, listed(buffer->pdata[j++], whole));
     i += order == 0;
   }
 }
 
-gboolean qfs_front_record_list(QfsReplica *replica, const char *dir, const char *after, guint limit, gboolean whole,
+gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char *after, guint limit, gboolean whole,
                                GPtrArray *out, gboolean *out_more, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
-  if (!qfs_front_look(self, error))
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  if (!qfs_buffer_look(self, error))
     return FALSE;
   /* Before the rows are read: what is moved meanwhile is in one of both. The tables of a settled transaction have all. */
-  g_autoptr(GPtrArray) front =
-      self->is_settled ? NULL : qfs_memtable_children(qfs_front_memtable(self), dir, after != NULL ? after : "");
-  if (front == NULL || front->len == 0)
-    return qfs_front_ops(self)->record_list(self->tables, dir, after, limit, whole, out, out_more, error);
+  g_autoptr(GPtrArray) buffer =
+      self->is_settled ? NULL : qfs_memtable_children(qfs_buffer_memtable(self), dir, after != NULL ? after : "");
+  if (buffer == NULL || buffer->len == 0)
+    return qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, out, out_more, error);
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   gboolean more;
-  if (!qfs_front_ops(self)->record_list(self->tables, dir, after, limit, whole, rows, &more, error))
+  if (!qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, rows, &more, error))
     return FALSE;
-  /* Beyond the page's last row there may be rows that come before what is in front. */
+  /* Beyond the page's last row there may be rows that come before what is in the write buffer. */
   const char *last = more && rows->len > 0 ? name_of(rows->pdata[rows->len - 1]) : NULL;
-  while (last != NULL && front->len > 0 && strcmp(name_of(front->pdata[front->len - 1]), last) > 0)
-    g_ptr_array_set_size(front, (int)front->len - 1);
+  while (last != NULL && buffer->len > 0 && strcmp(name_of(buffer->pdata[buffer->len - 1]), last) > 0)
+    g_ptr_array_set_size(buffer, (int)buffer->len - 1);
   const gsize end = (gsize)out->len + limit;
-  merge(rows, front, whole, out);
+  merge(rows, buffer, whole, out);
   *out_more = more || out->len > end;
   if (out->len > end)
     g_ptr_array_set_size(out, (int)end);
   return TRUE;
 }
 
-/* Is the row of this key outdated by what is in front? */
-static gboolean is_in_front(const GPtrArray *front, const char *key) {
-  for (guint i = 0; i < front->len; i++)
-    if (strcmp(((const QfsRecord *)front->pdata[i])->key, key) == 0)
+/* Is the row of this key outdated by what is in the write buffer? */
+static gboolean is_in_buffer(const GPtrArray *buffer, const char *key) {
+  for (guint i = 0; i < buffer->len; i++)
+    if (strcmp(((const QfsRecord *)buffer->pdata[i])->key, key) == 0)
       return TRUE;
   return FALSE;
 }
 
-gboolean qfs_front_numbered(QfsReplica *replica, guint64 number, GPtrArray *out, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
-  if (!qfs_front_look(self, error))
+gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out, GError **error) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  if (!qfs_buffer_look(self, error))
     return FALSE;
-  g_autoptr(QfsChanges) front = self->is_settled ? NULL : qfs_memtable_all(qfs_front_memtable(self));
+  g_autoptr(QfsChanges) buffer = self->is_settled ? NULL : qfs_memtable_all(qfs_buffer_memtable(self));
   const guint start = out->len;
-  if (!qfs_front_ops(self)->numbered(self->tables, number, out, error))
+  if (!qfs_buffer_ops(self)->numbered(self->tables, number, out, error))
     return FALSE;
-  for (guint i = out->len; front != NULL && i > start; i--)
-    if (is_in_front(front->records, ((const QfsRecord *)out->pdata[i - 1])->key))
+  for (guint i = out->len; buffer != NULL && i > start; i--)
+    if (is_in_buffer(buffer->records, ((const QfsRecord *)out->pdata[i - 1])->key))
       g_ptr_array_remove_index(out, i - 1);
-  for (guint i = 0; front != NULL && i < front->records->len; i++) {
-    const QfsRecord *record = front->records->pdata[i];
+  for (guint i = 0; buffer != NULL && i < buffer->records->len; i++) {
+    const QfsRecord *record = buffer->records->pdata[i];
     if (qfs_record_exists(record) && record->number == number)
       g_ptr_array_add(out, listed(record, FALSE));
   }
@@ -138,11 +138,11 @@ gboolean qfs_front_numbered(QfsReplica *replica, guint64 number, GPtrArray *out,
 
 /* ---- chunks ---- */
 
-/* As qfs_memtable_find_chunk, of this transaction and in front. */
-static gboolean find_chunk(QfsFront *self, QfsObjectId object, guint64 index, guint64 max_version, QfsPlaced *out,
+/* As qfs_memtable_find_chunk, of this transaction and in the write buffer. */
+static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index, guint64 max_version, QfsPlaced *out,
                            gboolean *out_newer) {
-  gboolean found = qfs_memtable_find_chunk(qfs_front_memtable(self), object, index, max_version, out, out_newer);
-  for (guint i = 0; qfs_front_is_writer(self) && i < self->staged->chunks->len; i++) {
+  gboolean found = qfs_memtable_find_chunk(qfs_buffer_memtable(self), object, index, max_version, out, out_newer);
+  for (guint i = 0; qfs_buffer_is_writer(self) && i < self->staged->chunks->len; i++) {
     const QfsPlaced *placed = &g_array_index(self->staged->chunks, QfsPlaced, i);
     if (!qfs_object_equal(placed->chunk.object, object) || placed->chunk.index != index)
       continue;
@@ -156,17 +156,17 @@ static gboolean find_chunk(QfsFront *self, QfsObjectId object, guint64 index, gu
   return found;
 }
 
-static gboolean get_chunk(QfsFront *self, QfsObjectId object, guint64 index, guint64 max_version, QfsChunk **out_chunk,
+static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index, guint64 max_version, QfsChunk **out_chunk,
                           gboolean *out_newer, GError **error) {
   QfsPlaced placed;
-  gboolean is_newer_in_front = FALSE;
+  gboolean is_newer_in_buffer = FALSE;
   g_autoptr(QfsChunk) row = NULL;
   const gboolean found =
-      !self->is_settled && find_chunk(self, object, index, max_version, &placed, &is_newer_in_front);
+      !self->is_settled && find_chunk(self, object, index, max_version, &placed, &is_newer_in_buffer);
   g_autoptr(GError) local = NULL;
-  if (!qfs_front_ops(self)->chunk_get(self->tables, object, index, max_version, &row, out_newer, &local) &&
+  if (!qfs_buffer_ops(self)->chunk_get(self->tables, object, index, max_version, &row, out_newer, &local) &&
       !(found && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW) &&
-        qfs_front_ops(self)->bad_row(self->tables)->chunk.version <= placed.chunk.version)) { /* it has been replaced */
+        qfs_buffer_ops(self)->bad_row(self->tables)->chunk.version <= placed.chunk.version)) { /* it has been replaced */
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
   }
@@ -176,19 +176,19 @@ static gboolean get_chunk(QfsFront *self, QfsObjectId object, guint64 index, gui
     if (row == NULL)
       return FALSE;
   }
-  *out_newer |= is_newer_in_front;
+  *out_newer |= is_newer_in_buffer;
   *out_chunk = g_steal_pointer(&row);
   return TRUE;
 }
 
 /* A reader looks again: the row may have gone while it read, and its block may have been used since (chunk_file.h B3). */
-gboolean qfs_front_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 max_version,
+gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 max_version,
                              QfsChunk **out_chunk, gboolean *out_newer, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_autoptr(GError) local = NULL;
   gboolean newer = FALSE;
   gboolean ok = get_chunk(self, object, index, max_version, out_chunk, &newer, &local);
-  if (!ok && !qfs_front_is_writer(self) && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)) {
+  if (!ok && !qfs_buffer_is_writer(self) && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)) {
     g_clear_error(&local);
     ok = get_chunk(self, object, index, max_version, out_chunk, &newer, &local);
   }
@@ -199,11 +199,11 @@ gboolean qfs_front_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 in
   return ok;
 }
 
-/* Two pages in the order of chunks become one; of equal names `front` counts. */
-static void merge_chunks(GPtrArray *rows, const GArray *front, guint limit, GPtrArray *out) {
+/* Two pages in the order of chunks become one; of equal names `buffer` counts. */
+static void merge_chunks(GPtrArray *rows, const GArray *buffer, guint limit, GPtrArray *out) {
   const guint end = limit < G_MAXUINT - out->len ? out->len + limit : G_MAXUINT;
-  for (guint i = 0, j = 0; out->len < end && (i < rows->len || j < front->len);) {
-    const QfsPlaced *placed = j < front->len ? &g_array_index(front, QfsPlaced, j) : NULL;
+  for (guint i = 0, j = 0; out->len < end && (i < rows->len || j < buffer->len);) {
+    const QfsPlaced *placed = j < buffer->len ? &g_array_index(buffer, QfsPlaced, j) : NULL;
     const int order = placed == NULL   ? -1
                       : i == rows->len ? 1
                                        : qfs_chunk_order(rows->pdata[i], &placed->chunk);
@@ -213,59 +213,59 @@ static void merge_chunks(GPtrArray *rows, const GArray *front, guint limit, GPtr
   }
 }
 
-gboolean qfs_front_chunk_list(QfsReplica *replica, const QfsChunk *after, guint limit, GPtrArray *out, gboolean *out_more,
+gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint limit, GPtrArray *out, gboolean *out_more,
                               GError **error) {
-  QfsFront *self = qfs_front_of(replica);
-  if (!qfs_front_look(self, error))
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  if (!qfs_buffer_look(self, error))
     return FALSE;
-  g_autoptr(GArray) front = qfs_front_is_writer(self) ? NULL : qfs_memtable_chunks(qfs_front_memtable(self), after, limit);
-  if (front == NULL || front->len == 0)
-    return qfs_front_ops(self)->chunk_list(self->tables, after, limit, out, out_more, error);
+  g_autoptr(GArray) buffer = qfs_buffer_is_writer(self) ? NULL : qfs_memtable_chunks(qfs_buffer_memtable(self), after, limit);
+  if (buffer == NULL || buffer->len == 0)
+    return qfs_buffer_ops(self)->chunk_list(self->tables, after, limit, out, out_more, error);
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
-  if (!qfs_front_ops(self)->chunk_list(self->tables, after, limit, rows, out_more, error))
+  if (!qfs_buffer_ops(self)->chunk_list(self->tables, after, limit, rows, out_more, error))
     return FALSE;
-  merge_chunks(rows, front, limit, out);
-  *out_more = *out_more || front->len + rows->len > limit;
+  merge_chunks(rows, buffer, limit, out);
+  *out_more = *out_more || buffer->len + rows->len > limit;
   return TRUE;
 }
 
 /* ---- intents ---- */
 
-/* That a reader finds in front; a writer has moved all into the tables. */
-static QfsChanges *look_for_intents(QfsFront *self, GError **error) {
-  if (!qfs_front_look(self, error))
+/* That a reader finds in the write buffer; a writer has moved all into the tables. */
+static QfsChanges *look_for_intents(QfsWriteBuffer *self, GError **error) {
+  if (!qfs_buffer_look(self, error))
     return NULL;
-  return qfs_front_is_writer(self) ? qfs_changes_new() : qfs_memtable_all(qfs_front_memtable(self));
+  return qfs_buffer_is_writer(self) ? qfs_changes_new() : qfs_memtable_all(qfs_buffer_memtable(self));
 }
 
-static const QfsIntent *find_intent(const QfsChanges *front, guint64 id) {
-  for (guint i = 0; i < front->intents->len; i++)
-    if (((const QfsIntent *)front->intents->pdata[i])->id == id)
-      return front->intents->pdata[i];
+static const QfsIntent *find_intent(const QfsChanges *buffer, guint64 id) {
+  for (guint i = 0; i < buffer->intents->len; i++)
+    if (((const QfsIntent *)buffer->intents->pdata[i])->id == id)
+      return buffer->intents->pdata[i];
   return NULL;
 }
 
-gboolean qfs_front_intent_get(QfsReplica *replica, guint64 id, GPtrArray **out_records, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
-  g_autoptr(QfsChanges) front = look_for_intents(self, error);
-  const QfsIntent *intent = front != NULL ? find_intent(front, id) : NULL;
+gboolean qfs_buffer_intent_get(QfsReplica *replica, guint64 id, GPtrArray **out_records, GError **error) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  g_autoptr(QfsChanges) buffer = look_for_intents(self, error);
+  const QfsIntent *intent = buffer != NULL ? find_intent(buffer, id) : NULL;
   if (intent == NULL)
-    return front != NULL && qfs_front_ops(self)->intent_get(self->tables, id, out_records, error);
+    return buffer != NULL && qfs_buffer_ops(self)->intent_get(self->tables, id, out_records, error);
   *out_records = intent->records != NULL ? g_ptr_array_ref(intent->records) : NULL;
   return TRUE;
 }
 
-gboolean qfs_front_intent_list(QfsReplica *replica, GArray *out_ids, GError **error) {
-  QfsFront *self = qfs_front_of(replica);
-  g_autoptr(QfsChanges) front = look_for_intents(self, error);
+gboolean qfs_buffer_intent_list(QfsReplica *replica, GArray *out_ids, GError **error) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  g_autoptr(QfsChanges) buffer = look_for_intents(self, error);
   g_autoptr(GArray) rows = g_array_new(FALSE, FALSE, sizeof(guint64));
-  if (front == NULL || !qfs_front_ops(self)->intent_list(self->tables, rows, error))
+  if (buffer == NULL || !qfs_buffer_ops(self)->intent_list(self->tables, rows, error))
     return FALSE;
   for (guint i = 0; i < rows->len; i++)
-    if (find_intent(front, g_array_index(rows, guint64, i)) == NULL)
+    if (find_intent(buffer, g_array_index(rows, guint64, i)) == NULL)
       g_array_append_vals(out_ids, &g_array_index(rows, guint64, i), 1);
-  for (guint i = 0; i < front->intents->len; i++) {
-    const QfsIntent *intent = front->intents->pdata[i];
+  for (guint i = 0; i < buffer->intents->len; i++) {
+    const QfsIntent *intent = buffer->intents->pdata[i];
     if (intent->records != NULL)
       g_array_append_vals(out_ids, &intent->id, 1);
   }

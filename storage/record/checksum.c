@@ -76,7 +76,7 @@ GBytes *qfs_record_canonical(const QfsRecord *record) {
   return g_bytes_new_take(bytes, total);
 }
 
-/* Sum of `head` followed by `rest`, without a copy when there is much. `head` has room for
+/* Sum of `head` followed by `rest`, without a copy when there is much. `head` has space for
  * STACK_BYTES when head_len + rest_len fits into it. */
 static guint64 sum_of_two(guint8 *head, gsize head_len, gconstpointer rest, gsize rest_len) {
   if (rest_len == 0)

@@ -29,7 +29,7 @@ GBytes *qfs_bytes_none(void) {
   return g_bytes_ref(none);
 }
 
-/* Room for a key of so many bytes with its NUL follows the record. */
+/* Space for a key of so many bytes with its NUL follows the record. */
 static QfsRecord *new_empty(gsize key_size) {
   QfsRecord *record = g_malloc(sizeof *record + key_size);
   memset(record, 0, sizeof *record);

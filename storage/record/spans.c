@@ -12,9 +12,9 @@ static GBytes *encode(const QfsSpan *span, guint n) {
   return g_bytes_new_take(words, n * sizeof(QfsSpan));
 }
 
-static QfsSpan *decode(GBytes *spans, guint *out_n, guint room) {
+static QfsSpan *decode(GBytes *spans, guint *out_n, guint space) {
   guint n = qfs_spans_count(spans);
-  QfsSpan *all = g_new(QfsSpan, n + room);
+  QfsSpan *all = g_new(QfsSpan, n + space);
   for (guint i = 0; i < n; i++)
     all[i] = qfs_spans_get(spans, i);
   *out_n = n;

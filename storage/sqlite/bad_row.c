@@ -73,7 +73,7 @@ gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 
   return TRUE;
 }
 
-gboolean qfs_bad_row_record_mend(QfsReplica *replica, const char *key, guint64 print,
+gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 print,
                                  const QfsRecord *record, gboolean *out_done, GError **error) {
   guint64 found = 0;
   QfsApplyResult result;

@@ -18,7 +18,7 @@ guint64 qfs_bad_row_print(sqlite3_stmt *row);
 const QfsBadRow *qfs_bad_row(QfsReplica *replica);
 gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 *out_print,
                                   GError **error);
-gboolean qfs_bad_row_record_mend(QfsReplica *replica, const char *key, guint64 print,
+gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 print,
                                  const QfsRecord *record, gboolean *out_done,
                                  GError **error);
 gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, const char *until_key,

@@ -4,15 +4,15 @@
  * all are copied and no reader needs the log, SQLite's next write begins the log anew from its
  * start.
  *
- *   below LOG_SMALL_FRAMES   nothing to do: moving costs two syncs whatever the amount. With little room on the disk that is
+ *   below LOG_SMALL_FRAMES   nothing to do: moving costs two syncs whatever the amount. With little space on the disk that is
  *                            so below LOG_TIGHT_FRAMES only
  *   from there on            a passive checkpoint, which waits for nobody. Readers hold snapshots
  * for microseconds, so nearly always everything is copied and the log restarts from
  * LOG_LARGE_FRAMES    readers kept that from happening: one that waits for them a moment, until
  *                            each has let go of the log, and new ones read the file
  *
- * If somebody else takes the disk's last byte, deletes still find room, and give back some: a log that was emptied keeps
- * LOG_KEPT_BYTES, and the file has room for what is in the log, and FILE_SPARE_PAGES more. So the log can always be emptied.
+ * If somebody else takes the disk's last byte, deletes still find space, and give back some: a log that was emptied keeps
+ * LOG_KEPT_BYTES, and the file has space for what is in the log, and FILE_SPARE_PAGES more. So the log can always be emptied.
  *
  * After each attempt the next is due when the log has grown by another step, so a reader that holds
  * its snapshot for long costs an attempt per step and not per call.
@@ -57,7 +57,7 @@ void qfs_connection_watch_log(QfsConnection *connection) {
   sqlite3_file_control(connection->db, "main", SQLITE_FCNTL_CHUNK_SIZE, &step);
 }
 
-void qfs_connection_hold_room(QfsConnection *connection) {
+void qfs_connection_hold_space(QfsConnection *connection) {
   gint64 pages;
   if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, NULL) || pages + FILE_SPARE_PAGES / 2 <= connection->pages_held)
     return;
@@ -70,8 +70,8 @@ void qfs_connection_hold_room(QfsConnection *connection) {
     qfs_file_watch_end(connection->watch);
 }
 
-/* Where the file system can't do it, or has no room, there is none. */
-static void keep_room(const QfsConnection *connection) {
+/* Where the file system can't do it, or has no space, there is none. */
+static void keep_space(const QfsConnection *connection) {
   g_autofree char *path = g_build_filename(connection->dir, "replica.db-wal", NULL);
   const int fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
   if (fd < 0)
@@ -106,7 +106,7 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   int code = sqlite3_wal_checkpoint_v2(connection->db, "main", mode, &frames, &copied);
   sqlite3_busy_timeout(connection->db, WRITER_BUSY_MS);
   if (code == SQLITE_OK && everything)
-    keep_room(connection);
+    keep_space(connection);
   connection->pages_held = 0; /* SQLite may have cut the file to what it needs */
   if (connection->watch != NULL)
     qfs_file_watch_end(connection->watch);

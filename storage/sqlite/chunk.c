@@ -463,7 +463,7 @@ gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 
   return TRUE;
 }
 
-gboolean qfs_chunk_store_mend(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
+gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
                               gboolean *out_done, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   guint64 found = 0;

@@ -237,7 +237,7 @@ static int open_for_sqlite(const char *path, int flags, int mode) {
   return -1;
 }
 
-/* A quota, or a limit of file sizes, leaves as little room as a full disk: SQLite tells only ENOSPC from a disk that is broken. */
+/* A quota, or a limit of file sizes, leaves as little space as a full disk: SQLite tells only ENOSPC from a disk that is broken. */
 static ssize_t full_if_limited(ssize_t written) {
   if (written < 0 && (errno == EDQUOT || errno == EFBIG))
     errno = ENOSPC;
@@ -287,7 +287,7 @@ QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean
   qfs_connection_configure();
   connection->lock_fd = -1;
   connection->is_writer = is_writer;
-  connection->heads = is_writer ? qfs_heads_new() : NULL;
+  connection->versions = is_writer ? qfs_version_cache_new() : NULL;
   connection->blocks = qfs_blocks_new(dir);
   connection->dir = g_strdup(dir);
   connection->path = g_build_filename(dir, "replica.db", NULL);
@@ -308,7 +308,7 @@ QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean
   }
   if (!qfs_sqlite_replica_syncs() && !qfs_connection_exec(connection, "PRAGMA synchronous = OFF", error))
     return NULL;
-  connection->recall = is_writer ? NULL : qfs_recall_new(qfs_connection_file(connection));
+  connection->read_cache = is_writer ? NULL : qfs_read_cache_new(qfs_connection_file(connection));
   return g_steal_pointer(&connection);
 }
 
@@ -369,9 +369,9 @@ void qfs_connection_close(QfsConnection *connection) {
   g_clear_pointer(&connection->meta, g_bytes_unref);
   qfs_bad_row_free(connection->bad_row);
   qfs_file_watch_unref(connection->watch);
-  qfs_heads_free(connection->heads);
+  qfs_version_cache_free(connection->versions);
   qfs_blocks_free(connection->blocks);
-  qfs_recall_free(connection->recall);
+  qfs_read_cache_free(connection->read_cache);
   g_free(connection->path);
   g_free(connection->dir);
   g_free(connection);
@@ -412,7 +412,7 @@ gboolean qfs_connection_begin(QfsConnection *connection, GError **error) {
   if (!run_id(connection, QFS_SQL_BEGIN_WRITE, error))
     return FALSE;
   if (data_version(connection) != connection->data_version) {
-    qfs_heads_forget_all(connection->heads);
+    qfs_version_cache_forget_all(connection->versions);
     if (connection->watch != NULL && !qfs_schema_check(connection, error)) {
       qfs_connection_rollback(connection);
       return FALSE;
@@ -450,7 +450,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   connection->data_version = data_version(connection);
   connection->committed_counters = connection->counters;
   qfs_blocks_committed(connection->blocks);
-  qfs_connection_hold_room(connection);
+  qfs_connection_hold_space(connection);
   if (!durable && !connection->sync_always)
     return TRUE;
   return qfs_connection_sync_log(connection, error);
@@ -467,6 +467,6 @@ void qfs_connection_rollback(QfsConnection *connection) {
   connection->is_broken = FALSE;
   connection->counters = connection->committed_counters;
   qfs_blocks_rolled_back(connection->blocks);
-  qfs_heads_forget_all(connection->heads);
+  qfs_version_cache_forget_all(connection->versions);
   g_clear_pointer(&connection->meta, g_bytes_unref);
 }

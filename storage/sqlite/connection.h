@@ -111,8 +111,8 @@ typedef struct {
 
   QfsBlocks *blocks;     /* the bytes of chunks that are not in their rows */
   guint64 searched;      /* rowid of the last chunk that was looked at for its block (chunk_file.h B4) */
-  QfsHeads *heads;       /* writer */
-  QfsRecall *recall;     /* reader */
+  QfsVersionCache *versions;       /* writer */
+  QfsReadCache *read_cache;     /* reader */
   guint data_version;    /* SQLite's, after the latest commit: another one means that somebody else wrote */
   QfsBadRow *bad_row; /* of the latest BAD_ROW */
   QfsCounters counters, committed_counters;
@@ -121,8 +121,8 @@ typedef struct {
   QfsFileWatch *watch;  /* writer; NULL while it is being opened */
   guint log_frames;     /* in the log after the latest commit */
   guint checkpoint_due; /* when log_frames reaches this, the log is worth moving */
-  gint64 pages_held;    /* for which the file has room on the disk; 0: not known */
-  gboolean is_tight;    /* there is little room on the disk */
+  gint64 pages_held;    /* for which the file has space on the disk; 0: not known */
+  gboolean is_tight;    /* there is little space on the disk */
 } QfsConnection;
 
 /* Once per process, before SQLite is used: it keeps no count of all memory, for which every allocation of every thread
@@ -187,8 +187,8 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
 void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight); /* the log is kept much shorter from now on */
 /* Counts the log's frames from here on. */
 void qfs_connection_watch_log(QfsConnection *connection);
-/* After a commit: the file gets room for what the log has, as long as there is some. */
-void qfs_connection_hold_room(QfsConnection *connection);
+/* After a commit: the file gets space for what the log has, as long as there is some. */
+void qfs_connection_hold_space(QfsConnection *connection);
 /* Puts the log, and so every commit so far, on stable storage. */
 gboolean qfs_connection_sync_log(QfsConnection *connection, GError **error);
 

@@ -79,7 +79,7 @@ gboolean qfs_intent_store_get(QfsReplica *replica, guint64 id, GPtrArray **out_r
       break;
     QfsRecord *record = qfs_row_read(connection, cursor, QFS_ROW_WHOLE, error);
     if (record == NULL) {
-      if (error != NULL) /* peers have none to mend it by */
+      if (error != NULL) /* peers have none to repair it by */
         (*error)->code = QFS_REPLICA_ERROR_CORRUPT;
       return FALSE;
     }

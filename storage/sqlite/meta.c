@@ -30,9 +30,9 @@ static const char *const scalar_names[SCALAR_COUNT] = {"node", "generation", "pr
 #define REST_BYTES (2 * 8)
 #define ENCODING_MAX_BYTES                                                                         \
   (SCALAR_BYTES + 37 + 2 * 4 + 3 * 8 + QFS_NODES_MAX * 3 * 8 + 4 + QFS_VIEW_SETS_MAX * 8 +       \
-   2 * 8 + 4 + QFS_VIEW_SETS_MAX * 4 + 8 + QFS_VIEW_PASSED_MAX * 4 * 8 + REST_BYTES)
+   2 * 8 + 4 + QFS_VIEW_SETS_MAX * 4 + 8 + QFS_PARTIAL_STARTS_MAX * 4 * 8 + REST_BYTES)
 /* Of view_passed: no number has more than 20 digits. */
-#define PASSED_TEXT_MAX (QFS_VIEW_PASSED_MAX * 4 * 21)
+#define PASSED_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
 static void scalars_of(const QfsNodeMeta *meta, guint64 out[SCALAR_COUNT]) {
   out[0] = meta->node;
@@ -46,8 +46,8 @@ static void scalars_of(const QfsNodeMeta *meta, guint64 out[SCALAR_COUNT]) {
 
 /* Does the metadata say what an older schema version could not? */
 static gboolean has_later_facts(const QfsNodeMeta *meta) {
-  gboolean later = meta->wiped != 0 || meta->view.former_nodes != 0 || meta->view.tidy != 0 ||
-                   meta->view.void_below != 0 || meta->view.n_passed != 0;
+  gboolean later = meta->wiped != 0 || meta->view.former_nodes != 0 || meta->view.no_strays_up_to != 0 ||
+                   meta->view.void_below != 0 || meta->view.n_partial_starts != 0;
 
   for (guint i = 0; i < meta->view.n_unsettled; i++)
     later = later || meta->view.unsettled[i].replicas != meta->view.replicas;
@@ -56,14 +56,14 @@ static gboolean has_later_facts(const QfsNodeMeta *meta) {
 
 static guint8 *encode_later_facts(guint8 *out, const QfsNodeMeta *meta) {
   out = qfs_put_u64(out, meta->wiped);
-  out = qfs_put_u64(out, meta->view.tidy);
+  out = qfs_put_u64(out, meta->view.no_strays_up_to);
   out = qfs_put_u32(out, meta->view.former_nodes);
   for (guint i = 0; i < meta->view.n_unsettled; i++)
     out = qfs_put_u32(out, meta->view.unsettled[i].replicas);
-  if (meta->view.void_below != 0 || meta->view.n_passed != 0)
+  if (meta->view.void_below != 0 || meta->view.n_partial_starts != 0)
     out = qfs_put_u64(out, meta->view.void_below);
-  for (guint i = 0; i < meta->view.n_passed; i++) {
-    const QfsViewPassed *passed = &meta->view.passed[i];
+  for (guint i = 0; i < meta->view.n_partial_starts; i++) {
+    const QfsPartialStart *passed = &meta->view.partial_starts[i];
     out = qfs_put_u64(out, passed->below);
     out = qfs_put_u64(out, passed->n_sets);
     out = qfs_put_u64(out, passed->seen);
@@ -160,8 +160,8 @@ static gboolean store_view_node(QfsConnection *connection, const QfsView *view, 
 static gboolean store_passed(QfsConnection *connection, const QfsView *view, GError **error) {
   g_autoptr(GString) text = g_string_sized_new(PASSED_TEXT_MAX);
 
-  for (guint i = 0; i < view->n_passed; i++) {
-    const QfsViewPassed *passed = &view->passed[i];
+  for (guint i = 0; i < view->n_partial_starts; i++) {
+    const QfsPartialStart *passed = &view->partial_starts[i];
     g_string_append_printf(text,
                            "%s%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT
                            " %" G_GUINT64_FORMAT,
@@ -177,7 +177,7 @@ static gboolean store_view(QfsConnection *connection, const QfsView *view, GErro
       !set_number(connection, "view_nodes", view->nodes, error) ||
       !set_number(connection, "view_replicas", view->replicas, error) ||
       !set_number(connection, "view_former_nodes", view->former_nodes, error) ||
-      !set_number(connection, "view_tidy", view->tidy, error) ||
+      !set_number(connection, "view_tidy", view->no_strays_up_to, error) ||
       !set_number(connection, "view_void_below", view->void_below, error) ||
       !store_passed(connection, view, error) ||
       !set_number(connection, "view_epoch", view->epoch, error) ||
@@ -241,7 +241,7 @@ gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **e
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   g_assert(!meta->has_view || (meta->view.n_unsettled <= QFS_VIEW_SETS_MAX &&
-                               meta->view.n_passed <= QFS_VIEW_PASSED_MAX));
+                               meta->view.n_partial_starts <= QFS_PARTIAL_STARTS_MAX));
   g_autoptr(GBytes) encoding = encode(meta);
   if (connection->meta != NULL && g_bytes_equal(encoding, connection->meta))
     return TRUE;
@@ -256,15 +256,15 @@ gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **e
 static void take_passed(QfsView *view, const char *text) {
   if (text == NULL || text[0] == '\0')
     return;
-  g_auto(GStrv) words = g_strsplit(text, " ", QFS_VIEW_PASSED_MAX * 4);
+  g_auto(GStrv) words = g_strsplit(text, " ", QFS_PARTIAL_STARTS_MAX * 4);
   guint n = g_strv_length(words) / 4;
   for (guint i = 0; i < n; i++) {
-    view->passed[i].below = g_ascii_strtoull(words[i * 4], NULL, 10);
-    view->passed[i].n_sets = g_ascii_strtoull(words[i * 4 + 1], NULL, 10);
-    view->passed[i].seen = g_ascii_strtoull(words[i * 4 + 2], NULL, 10);
-    view->passed[i].given_up = g_ascii_strtoull(words[i * 4 + 3], NULL, 10);
+    view->partial_starts[i].below = g_ascii_strtoull(words[i * 4], NULL, 10);
+    view->partial_starts[i].n_sets = g_ascii_strtoull(words[i * 4 + 1], NULL, 10);
+    view->partial_starts[i].seen = g_ascii_strtoull(words[i * 4 + 2], NULL, 10);
+    view->partial_starts[i].given_up = g_ascii_strtoull(words[i * 4 + 3], NULL, 10);
   }
-  view->n_passed = n;
+  view->n_partial_starts = n;
 }
 
 /* One row of the table meta into `meta`. Names that aren't known are left to whoever wrote them. */
@@ -297,7 +297,7 @@ static void take_row(QfsNodeMeta *meta, guint64 *checksum, sqlite3_stmt *row) {
   else if (g_strcmp0(name, "view_former_nodes") == 0)
     meta->view.former_nodes = (guint32)number;
   else if (g_strcmp0(name, "view_tidy") == 0)
-    meta->view.tidy = number;
+    meta->view.no_strays_up_to = number;
   else if (g_strcmp0(name, "view_void_below") == 0)
     meta->view.void_below = number;
   else if (g_strcmp0(name, "view_passed") == 0)

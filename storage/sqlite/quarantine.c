@@ -27,7 +27,7 @@ static char *live_path(const char *dir, const char *suffix) {
   return g_strdup_printf("%s/replica.db%s", dir, suffix);
 }
 
-static char *aside_path(const char *dir, const char *suffix) {
+static char *quarantine_path(const char *dir, const char *suffix) {
   return g_strdup_printf("%s/replica.damaged%s", dir, suffix);
 }
 
@@ -115,7 +115,7 @@ static gboolean put_new_in_place(const char *dir) {
   return TRUE;
 }
 
-void qfs_replica_end_set_aside(const char *dir) {
+void qfs_replica_end_quarantine(const char *dir) {
   g_autofree char *fresh = new_dir(dir);
   g_autofree char *live = live_path(dir, "");
   if (!g_file_test(fresh, G_FILE_TEST_EXISTS) && !g_file_test(fresh, G_FILE_TEST_IS_SYMLINK))
@@ -128,19 +128,19 @@ void qfs_replica_end_set_aside(const char *dir) {
 }
 
 static void write_reason(const char *dir, const char *reason) {
-  g_autofree char *path = aside_path(dir, ".txt");
+  g_autofree char *path = quarantine_path(dir, ".txt");
   g_autofree char *line = g_strdup_printf("%s\n", reason);
   g_file_set_contents(path, line, -1, NULL); /* only for people: it may fail */
 }
 
-gboolean qfs_replica_has_aside(const char *dir) {
-  g_autofree char *file = aside_path(dir, "");
+gboolean qfs_replica_has_quarantine(const char *dir) {
+  g_autofree char *file = quarantine_path(dir, "");
   return g_file_test(file, G_FILE_TEST_EXISTS);
 }
 
-char *qfs_replica_aside_reason(const char *dir) {
-  g_autofree char *path = aside_path(dir, ".txt");
-  if (!qfs_replica_has_aside(dir))
+char *qfs_replica_quarantine_reason(const char *dir) {
+  g_autofree char *path = quarantine_path(dir, ".txt");
+  if (!qfs_replica_has_quarantine(dir))
     return NULL;
   g_autofree char *reason = qfs_plain_read(path, REASON_MAX);
   if (reason != NULL)
@@ -151,7 +151,7 @@ char *qfs_replica_aside_reason(const char *dir) {
 /* Number 1 is the newest and has none in its names. */
 static char *numbered_path(const char *dir, guint number, const char *suffix) {
   g_autofree char *numbered = g_strdup_printf(".%u%s", number, suffix);
-  return aside_path(dir, number > 1 ? numbered : suffix);
+  return quarantine_path(dir, number > 1 ? numbered : suffix);
 }
 
 static gboolean discard(const char *dir, guint number) {
@@ -171,7 +171,7 @@ static gboolean is_free(const char *dir, guint number) {
   return g_lstat(path, &st) != 0;
 }
 
-gboolean qfs_replica_discard_aside(const char *dir) {
+gboolean qfs_replica_discard_quarantine(const char *dir) {
   gboolean any = discard(dir, 1);
   for (guint number = 2; number < NAMES_MAX && !is_free(dir, number); number++)
     any |= discard(dir, number);
@@ -179,7 +179,7 @@ gboolean qfs_replica_discard_aside(const char *dir) {
 }
 
 static gboolean rename_newest(const char *dir, guint number, const char *suffix) {
-  g_autofree char *from = aside_path(dir, suffix), *to = numbered_path(dir, number, suffix);
+  g_autofree char *from = quarantine_path(dir, suffix), *to = numbered_path(dir, number, suffix);
   return g_rename(from, to) == 0 || errno == ENOENT;
 }
 
@@ -200,17 +200,17 @@ static gboolean keep_newest(const char *dir, GError **error) {
 
 /* What lies aside may be the last to have its data: an emptier one must not take its place. */
 static gboolean newest_holds_more(const char *dir) {
-  QfsReplicaLabel aside = {0}, live = {0};
-  if (!qfs_replica_label(dir, "replica.damaged", &aside))
+  QfsReplicaLabel quarantine = {0}, live = {0};
+  if (!qfs_replica_label(dir, "replica.damaged", &quarantine))
     return FALSE;
   qfs_replica_label(dir, "replica.db", &live);
-  return aside.records > live.records;
+  return quarantine.records > live.records;
 }
 
 /* Files that SQLite reaches by another layer than the system's can't be renamed: they go. */
 static gboolean move_away(const char *dir, const char *suffix, GError **error) {
   g_autofree char *from = live_path(dir, suffix);
-  g_autofree char *to = aside_path(dir, suffix);
+  g_autofree char *to = quarantine_path(dir, suffix);
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
   if (rename_somewhere(from, to))
     return TRUE;
@@ -223,15 +223,15 @@ static gboolean move_away(const char *dir, const char *suffix, GError **error) {
   return FALSE;
 }
 
-gboolean qfs_replica_set_aside(const char *dir, const char *reason, const QfsNodeMeta *meta, GError **error) {
-  g_autofree char *live = live_path(dir, ""), *aside = aside_path(dir, "");
+gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNodeMeta *meta, GError **error) {
+  g_autofree char *live = live_path(dir, ""), *quarantine = quarantine_path(dir, "");
   if (meta != NULL && !make_new(dir, meta, error)) {
     remove_new(dir);
     return FALSE;
   }
   if (g_file_test(live, G_FILE_TEST_EXISTS)) {
     /* What lies aside without a file is of this one: setting it aside was cut off. */
-    if (g_file_test(aside, G_FILE_TEST_EXISTS)) {
+    if (g_file_test(quarantine, G_FILE_TEST_EXISTS)) {
       if (!newest_holds_more(dir))
         discard(dir, 1);
       else if (!keep_newest(dir, error))

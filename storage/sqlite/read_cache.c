@@ -17,7 +17,7 @@ typedef struct {
   guint32 words[12];
 } LogState;
 
-struct QfsRecall {
+struct QfsReadCache {
   sqlite3_file *file;
   const volatile LogState *states; /* the index begins with two copies; NULL: not known yet */
   gboolean is_known;  /* `state` is, and the records are those of it */
@@ -25,27 +25,27 @@ struct QfsRecall {
   QfsRecord *place[PLACES];
 };
 
-QfsRecall *qfs_recall_new(sqlite3_file *file) {
-  QfsRecall *recall = g_new0(QfsRecall, 1);
-  recall->file = file;
-  return recall;
+QfsReadCache *qfs_read_cache_new(sqlite3_file *file) {
+  QfsReadCache *read_cache = g_new0(QfsReadCache, 1);
+  read_cache->file = file;
+  return read_cache;
 }
 
-static void forget_all(QfsRecall *recall) {
+static void forget_all(QfsReadCache *read_cache) {
   for (guint i = 0; i < PLACES; i++)
-    g_clear_pointer(&recall->place[i], qfs_record_unref);
+    g_clear_pointer(&read_cache->place[i], qfs_record_unref);
 }
 
-void qfs_recall_free(QfsRecall *recall) {
-  if (recall == NULL)
+void qfs_read_cache_free(QfsReadCache *read_cache) {
+  if (read_cache == NULL)
     return;
-  forget_all(recall);
-  g_free(recall);
+  forget_all(read_cache);
+  g_free(read_cache);
 }
 
 /* Who writes it writes the second copy first, so that two that are equal are whole. FALSE: it can't be told now. */
-static gboolean log_state(const QfsRecall *recall, LogState *out) {
-  const volatile LogState *states = recall->states;
+static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
+  const volatile LogState *states = read_cache->states;
   guint32 differ = 0;
   if (states == NULL)
     return FALSE;
@@ -57,37 +57,37 @@ static gboolean log_state(const QfsRecall *recall, LogState *out) {
   return differ == 0 && out->words[0] != 0; /* the version; 0: there is none yet */
 }
 
-static gboolean is_as_before(const QfsRecall *recall, LogState *out_state) {
-  return log_state(recall, out_state) && recall->is_known &&
+static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state) {
+  return log_state(read_cache, out_state) && read_cache->is_known &&
          (BROKEN(storage_recall_outlives_commits) ||
-          memcmp(out_state, &recall->state, sizeof *out_state) == 0);
+          memcmp(out_state, &read_cache->state, sizeof *out_state) == 0);
 }
 
 /* SQLite mapped it when the schema was read, and keeps it while the connection is open. */
-static void find_index(QfsRecall *recall) {
+static void find_index(QfsReadCache *read_cache) {
   volatile void *region = NULL;
-  if (recall->states == NULL && recall->file->pMethods->xShmMap(recall->file, 0, INDEX_BYTES, 0, &region) == SQLITE_OK)
-    recall->states = region;
+  if (read_cache->states == NULL && read_cache->file->pMethods->xShmMap(read_cache->file, 0, INDEX_BYTES, 0, &region) == SQLITE_OK)
+    read_cache->states = region;
 }
 
-QfsRecord *qfs_recall_find(QfsRecall *recall, const char *key) {
+QfsRecord *qfs_read_cache_find(QfsReadCache *read_cache, const char *key) {
   LogState state;
-  find_index(recall);
-  if (!is_as_before(recall, &state)) {
-    forget_all(recall);
-    recall->is_known = log_state(recall, &recall->state);
+  find_index(read_cache);
+  if (!is_as_before(read_cache, &state)) {
+    forget_all(read_cache);
+    read_cache->is_known = log_state(read_cache, &read_cache->state);
     return NULL;
   }
-  QfsRecord *record = recall->place[g_str_hash(key) % PLACES];
+  QfsRecord *record = read_cache->place[g_str_hash(key) % PLACES];
   return record != NULL && strcmp(record->key, key) == 0 ? qfs_record_ref(record) : NULL;
 }
 
 /* Read between two looks at the same state, it is of that state. */
-void qfs_recall_note(QfsRecall *recall, QfsRecord *record) {
+void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record) {
   LogState state;
-  if (qfs_redo_record_size(record) > RECORD_MAX_BYTES || !is_as_before(recall, &state))
+  if (qfs_redo_record_size(record) > RECORD_MAX_BYTES || !is_as_before(read_cache, &state))
     return;
-  QfsRecord **place = &recall->place[g_str_hash(record->key) % PLACES];
+  QfsRecord **place = &read_cache->place[g_str_hash(record->key) % PLACES];
   qfs_record_unref(*place);
   *place = qfs_record_ref(record);
 }

@@ -17,13 +17,13 @@
 
 G_BEGIN_DECLS
 
-typedef struct QfsRecall QfsRecall;
+typedef struct QfsReadCache QfsReadCache;
 
-QfsRecall *qfs_recall_new(sqlite3_file *file); /* of the database; must not outlive it */
-void qfs_recall_free(QfsRecall *recall); /* accepts NULL */
+QfsReadCache *qfs_read_cache_new(sqlite3_file *file); /* of the database; must not outlive it */
+void qfs_read_cache_free(QfsReadCache *read_cache); /* accepts NULL */
 /* A reference; NULL: not known. Outside of transactions. */
-QfsRecord *qfs_recall_find(QfsRecall *recall, const char *key);
+QfsRecord *qfs_read_cache_find(QfsReadCache *read_cache, const char *key);
 /* What was read since find did not know it. */
-void qfs_recall_note(QfsRecall *recall, QfsRecord *record);
+void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
 
 G_END_DECLS

@@ -43,8 +43,8 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
                               GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   /* Within a transaction its snapshot counts. */
-  QfsRecall *recall = sqlite3_get_autocommit(connection->db) ? connection->recall : NULL;
-  QfsRecord *known = recall != NULL ? qfs_recall_find(recall, key) : NULL;
+  QfsReadCache *read_cache = sqlite3_get_autocommit(connection->db) ? connection->read_cache : NULL;
+  QfsRecord *known = read_cache != NULL ? qfs_read_cache_find(read_cache, key) : NULL;
 
   if (known != NULL) {
     *out_record = known;
@@ -52,8 +52,8 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
   }
   if (!read_row(connection, key, QFS_ROW_WHOLE, out_record, error))
     return FALSE;
-  if (recall != NULL && *out_record != NULL)
-    qfs_recall_note(recall, *out_record);
+  if (read_cache != NULL && *out_record != NULL)
+    qfs_read_cache_note(read_cache, *out_record);
   return TRUE;
 }
 
@@ -106,14 +106,14 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
   if (old.kind >= 0)
     count_row(connection, old, -1);
   count_row(connection, now, +1);
-  qfs_heads_note(connection->heads, record->key, record->timestamp, now.kind, now.value_bytes);
+  qfs_version_cache_note(connection->versions, record->key, record->timestamp, now.kind, now.value_bytes);
   return TRUE;
 }
 
 /* Of the row of `key`, without a look at its sum. */
 static gboolean stored_count(QfsConnection *connection, const char *key, QfsCounted *out_stored,
                              GError **error) {
-  const QfsHead *known = qfs_heads_find(connection->heads, key);
+  const QfsHead *known = qfs_version_cache_find(connection->versions, key);
   gboolean row;
 
   if (known != NULL) {
@@ -154,7 +154,7 @@ static gboolean apply_by_force(QfsConnection *connection, const QfsRecord *recor
 /* What decides by the rule, and what is counted, of the row that is stored. */
 static gboolean stored_head(QfsConnection *connection, const char *key, guint64 *out_timestamp, QfsCounted *out_stored,
                             GError **error) {
-  const QfsHead *known = qfs_heads_find(connection->heads, key);
+  const QfsHead *known = qfs_version_cache_find(connection->versions, key);
   if (known != NULL) {
     *out_timestamp = known->timestamp;
     *out_stored = (QfsCounted){known->kind, known->value_bytes};
@@ -175,8 +175,8 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record, Qf
 
   if (!stored_head(connection, record->key, &timestamp, &stored, error))
     return FALSE;
-  if (stored.kind >= 0 && timestamp == record->timestamp && connection->heads != NULL) {
-    qfs_heads_forget(connection->heads, record->key); /* a repair, perhaps of what was written: the row itself counts */
+  if (stored.kind >= 0 && timestamp == record->timestamp && connection->versions != NULL) {
+    qfs_version_cache_forget(connection->versions, record->key); /* a repair, perhaps of what was written: the row itself counts */
     if (!stored_head(connection, record->key, &timestamp, &stored, error))
       return FALSE;
   }
@@ -233,7 +233,7 @@ static gboolean remove_row(QfsConnection *connection, const char *key, GError **
 
   if (!stored_count(connection, key, &stored, error))
     return FALSE;
-  qfs_heads_forget(connection->heads, key);
+  qfs_version_cache_forget(connection->versions, key);
   if (stored.kind < 0)
     return TRUE;
   if (!delete_row(connection, key, error))
@@ -455,6 +455,6 @@ gboolean qfs_record_store_wipe(QfsConnection *connection, GError **error) {
   if (statement == NULL || !qfs_connection_run(connection, statement, error))
     return FALSE;
   connection->counters.records = connection->counters.tombstones = connection->counters.value_bytes = 0;
-  qfs_heads_forget_all(connection->heads);
+  qfs_version_cache_forget_all(connection->versions);
   return TRUE;
 }

@@ -1,7 +1,7 @@
 /* shm_guard.h - the process survives when the index of a log can't be written.
  *
  * SQLite maps the index of its log (replica.db-shm) into memory, as its own VFS does for every process that uses the file.
- * Writing there needs room on the disk where blocks are smaller than pages, or where the file system writes nothing in place
+ * Writing there needs space on the disk where blocks are smaller than pages, or where the file system writes nothing in place
  * (btrfs): on a full disk the kernel then answers with SIGBUS, which ends the process, and with it all other nodes. The same
  * happens when somebody cuts the file.
  *

@@ -6,11 +6,11 @@
  *   replica.db-redo         what is not in the file yet (write_buffer.h, redo.h)
  *   replica.db-data         the bytes of chunks (chunk_file.h)
  *   replica.lock            the writer's while it is open (lock_file.h)
- *   replica.damaged*        what was set aside (quarantine.h)
+ *   replica.damaged*        what was quarantined (quarantine.h)
  *
  * Opening as writer: take the lock; look at the schema before anything is changed; create or
  * migrate it in one transaction; move what an earlier run left in the log into the file. That last
- * step also mends a sync that failed: what was in the kernel's cache of the log is written again,
+ * step also repairs a sync that failed: what was in the kernel's cache of the log is written again,
  * to the file, and synced.
  *
  * SQLite's own locks belong to the process and vanish when any descriptor of the file is closed, so
@@ -194,10 +194,10 @@ static void close_replica(QfsReplica *replica) {
   connection->lock_fd = -1; /* kept until the files are gone */
   if (connection->watch != NULL && qfs_blocks_leaving(connection->blocks) > 0 && qfs_connection_is_usable(connection, NULL))
     qfs_connection_sync_log(connection, NULL);
-  qfs_blocks_give_room(connection->blocks, TRUE);
+  qfs_blocks_give_space(connection->blocks, TRUE);
   qfs_connection_close(connection);
   if (dir != NULL)
-    qfs_replica_set_aside(dir, "too damaged to be emptied", NULL, NULL);
+    qfs_replica_quarantine(dir, "too damaged to be emptied", NULL, NULL);
   if (lock_fd >= 0)
     close(lock_fd); /* gives the lock back */
 }
@@ -259,7 +259,7 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   if (qfs_blocks_leaving(connection->blocks) > (everything ? 0 : QFS_BLOCKS_KEPT) &&
       !qfs_connection_sync_log(connection, error))
     return FALSE;
-  qfs_blocks_give_room(connection->blocks, everything);
+  qfs_blocks_give_space(connection->blocks, everything);
   return TRUE;
 }
 
@@ -304,7 +304,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
           qfs_connection_file_size(connection, "replica.db-redo") + qfs_blocks_size(connection->blocks),
       .reusable = pragma_number(connection, "PRAGMA freelist_count") * page_size + qfs_blocks_spare(connection->blocks),
       .owed = owed(connection, page_size),
-      .is_aside_gone = !qfs_replica_has_aside(connection->dir),
+      .is_quarantine_gone = !qfs_replica_has_quarantine(connection->dir),
       .disk = dir.st_dev,
       .disk_total = (guint64)disk.f_blocks * disk.f_frsize,
       .disk_free = (guint64)disk.f_bavail * disk.f_frsize,
@@ -347,8 +347,8 @@ static QfsFileWatch *watch(QfsReplica *replica) {
   return qfs_connection(replica)->watch;
 }
 
-static gboolean discard_aside(QfsReplica *replica) {
-  return qfs_replica_discard_aside(qfs_connection(replica)->dir);
+static gboolean discard_quarantine(QfsReplica *replica) {
+  return qfs_replica_discard_quarantine(qfs_connection(replica)->dir);
 }
 
 static const QfsReplicaOps sqlite_ops = {
@@ -375,10 +375,10 @@ static const QfsReplicaOps sqlite_ops = {
     .record_walk = qfs_bad_row_record_walk,
     .bad_row = qfs_bad_row,
     .record_print = qfs_bad_row_record_print,
-    .record_mend = qfs_bad_row_record_mend,
+    .record_repair = qfs_bad_row_record_repair,
     .chunk_exact = qfs_chunk_store_exact,
     .chunk_print = qfs_chunk_store_print,
-    .chunk_mend = qfs_chunk_store_mend,
+    .chunk_repair = qfs_chunk_store_repair,
     .chunk_walk = qfs_chunk_store_walk,
     .chunk_list = qfs_chunk_store_list,
     .object_records = qfs_record_store_object_records,
@@ -390,7 +390,7 @@ static const QfsReplicaOps sqlite_ops = {
     .checkpoint = checkpoint,
     .stats = stats,
     .watch = watch,
-    .discard_aside = discard_aside,
+    .discard_quarantine = discard_quarantine,
 };
 
 gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
@@ -428,7 +428,7 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create,
   int lock_fd = take_lock(dir, node, error);
   if (lock_fd < 0)
     return NULL;
-  qfs_replica_end_set_aside(dir);
+  qfs_replica_end_quarantine(dir);
   if (!qfs_replica_has_plain_files(dir, error)) {
     close(lock_fd);
     return NULL;

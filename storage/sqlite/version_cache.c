@@ -5,32 +5,32 @@
 
 #define PLACES 512
 
-struct QfsHeads {
+struct QfsVersionCache {
   QfsHead place[PLACES];
 };
 
-QfsHeads *qfs_heads_new(void) {
-  return g_new0(QfsHeads, 1);
+QfsVersionCache *qfs_version_cache_new(void) {
+  return g_new0(QfsVersionCache, 1);
 }
 
-void qfs_heads_free(QfsHeads *heads) {
-  if (heads == NULL)
+void qfs_version_cache_free(QfsVersionCache *versions) {
+  if (versions == NULL)
     return;
-  qfs_heads_forget_all(heads);
-  g_free(heads);
+  qfs_version_cache_forget_all(versions);
+  g_free(versions);
 }
 
 static guint place_of(const char *key) {
   return g_str_hash(key) % PLACES;
 }
 
-const QfsHead *qfs_heads_find(const QfsHeads *heads, const char *key) {
-  const QfsHead *head = heads != NULL ? &heads->place[place_of(key)] : NULL;
+const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key) {
+  const QfsHead *head = versions != NULL ? &versions->place[place_of(key)] : NULL;
   return head != NULL && head->key != NULL && strcmp(head->key, key) == 0 ? head : NULL;
 }
 
-void qfs_heads_note(QfsHeads *heads, const char *key, guint64 timestamp, int kind, guint64 value_bytes) {
-  QfsHead *head = &heads->place[place_of(key)];
+void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind, guint64 value_bytes) {
+  QfsHead *head = &versions->place[place_of(key)];
   if (head->key == NULL || strcmp(head->key, key) != 0) {
     g_free(head->key);
     head->key = g_strdup(key);
@@ -40,13 +40,13 @@ void qfs_heads_note(QfsHeads *heads, const char *key, guint64 timestamp, int kin
   head->value_bytes = value_bytes;
 }
 
-void qfs_heads_forget(QfsHeads *heads, const char *key) {
-  QfsHead *head = &heads->place[place_of(key)];
+void qfs_version_cache_forget(QfsVersionCache *versions, const char *key) {
+  QfsHead *head = &versions->place[place_of(key)];
   if (head->key != NULL && strcmp(head->key, key) == 0)
     g_clear_pointer(&head->key, g_free);
 }
 
-void qfs_heads_forget_all(QfsHeads *heads) {
+void qfs_version_cache_forget_all(QfsVersionCache *versions) {
   for (guint i = 0; i < PLACES; i++)
-    g_clear_pointer(&heads->place[i].key, g_free);
+    g_clear_pointer(&versions->place[i].key, g_free);
 }

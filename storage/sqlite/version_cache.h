@@ -22,13 +22,13 @@ typedef struct {
   guint64 value_bytes; /* qfs_record_value_bytes */
 } QfsHead;
 
-typedef struct QfsHeads QfsHeads;
+typedef struct QfsVersionCache QfsVersionCache;
 
-QfsHeads *qfs_heads_new(void);
-void qfs_heads_free(QfsHeads *heads); /* accepts NULL */
-const QfsHead *qfs_heads_find(const QfsHeads *heads, const char *key); /* NULL: not known; accepts NULL */
-void qfs_heads_note(QfsHeads *heads, const char *key, guint64 timestamp, int kind, guint64 value_bytes);
-void qfs_heads_forget(QfsHeads *heads, const char *key);
-void qfs_heads_forget_all(QfsHeads *heads);
+QfsVersionCache *qfs_version_cache_new(void);
+void qfs_version_cache_free(QfsVersionCache *versions); /* accepts NULL */
+const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key); /* NULL: not known; accepts NULL */
+void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind, guint64 value_bytes);
+void qfs_version_cache_forget(QfsVersionCache *versions, const char *key);
+void qfs_version_cache_forget_all(QfsVersionCache *versions);
 
 G_END_DECLS

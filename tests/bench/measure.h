@@ -20,7 +20,7 @@ typedef struct {
   /* Replaces or creates; `durable`: on stable storage when it returns, where the store lets the client choose. */
   gboolean (*put)(gpointer connection, const char *key, const char *value, gsize size, gboolean durable);
   /* The size of the value, which is in `buffer`; -1: no such key; -2: failed. */
-  gssize (*get)(gpointer connection, const char *key, char *buffer, gsize room);
+  gssize (*get)(gpointer connection, const char *key, char *buffer, gsize space);
   gboolean (*remove)(gpointer connection, const char *key);
   /* The rest may be NULL: the store has no such thing. */
   gboolean (*append)(gpointer connection, const char *key, const char *value, gsize size);
@@ -29,7 +29,7 @@ typedef struct {
   gboolean (*link)(gpointer connection, const char *key, const char *to); /* `to` is another name of the same value */
   /* Opens `key` for `read_open`, which reads all of it again. */
   gboolean (*open)(gpointer connection, const char *key);
-  gssize (*read_open)(gpointer connection, char *buffer, gsize room);
+  gssize (*read_open)(gpointer connection, char *buffer, gsize space);
 } Target;
 
 extern const Target target_file;

@@ -44,7 +44,7 @@ static void finished(QfsRequest *request, gpointer data) {
 /* The request, ended; to be freed. */
 static QfsRequest *call(Waiter *waiter, QfsRequest *request) {
   waiter->done = FALSE;
-  request->lend = QFS_LEND_FOR_ANSWER;
+  request->run_inline = QFS_INLINE_FOR_ANSWER;
   qfs_engine_submit(engine, request);
   pthread_mutex_lock(&waiter->lock);
   while (!waiter->done)
@@ -105,7 +105,7 @@ static gboolean engine_append(gpointer connection, const char *key, const char *
   return engine_write(connection, key, QFS_WRITE_APPEND, value, size);
 }
 
-static gssize engine_get(gpointer connection, const char *key, char *buffer, gsize room) {
+static gssize engine_get(gpointer connection, const char *key, char *buffer, gsize space) {
   QfsRequest *found = call(connection, new_request(connection, QFS_REQUEST_GET, key));
   if (found->status != QFS_OK) {
     gssize result = found->status == QFS_NOT_FOUND ? -1 : -2;
@@ -114,21 +114,21 @@ static gssize engine_get(gpointer connection, const char *key, char *buffer, gsi
   }
   const QfsRecord *record = found->record;
   if (record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size) { /* all of it is in the answer */
-    memcpy(buffer, g_bytes_get_data(record->tail, NULL), MIN(record->attr.size, room));
+    memcpy(buffer, g_bytes_get_data(record->tail, NULL), MIN(record->attr.size, space));
     gssize result = (gssize)record->attr.size;
     qfs_request_free(found);
     return result;
   }
   QfsRequest *read = new_request(connection, QFS_REQUEST_READ, key);
   read->record = g_steal_pointer(&found->record);
-  read->length = room;
+  read->length = space;
   qfs_request_free(found);
   call(connection, read);
   gssize result = -2;
   if (read->status == QFS_OK) {
     gsize size;
     const char *data = g_bytes_get_data(read->data, &size);
-    memcpy(buffer, data, MIN(size, room));
+    memcpy(buffer, data, MIN(size, space));
     result = (gssize)size;
   }
   qfs_request_free(read);

@@ -71,7 +71,7 @@ static gboolean etcd_remove(gpointer connection, const char *key) {
   return post(connection, "deleterange", body);
 }
 
-static gssize etcd_get(gpointer connection, const char *key, char *buffer, gsize room) {
+static gssize etcd_get(gpointer connection, const char *key, char *buffer, gsize space) {
   Etcd *etcd = connection;
   g_autofree char *key64 = base64(key, strlen(key));
   g_autofree char *body = g_strdup_printf("{\"key\":\"%s\"}", key64);
@@ -86,7 +86,7 @@ static gssize etcd_get(gpointer connection, const char *key, char *buffer, gsize
   JsonObject *found = json_array_get_object_element(json_object_get_array_member(object, "kvs"), 0);
   gsize size;
   g_autofree guchar *value = g_base64_decode(json_object_get_string_member(found, "value"), &size);
-  memcpy(buffer, value, MIN(size, room));
+  memcpy(buffer, value, MIN(size, space));
   return (gssize)size;
 }
 

@@ -56,14 +56,14 @@ static gboolean files_append(gpointer connection, const char *key, const char *v
   return write_file(connection, key, O_APPEND, value, size, FALSE);
 }
 
-static gssize files_get(gpointer connection, const char *key, char *buffer, gsize room) {
+static gssize files_get(gpointer connection, const char *key, char *buffer, gsize space) {
   Files *files = connection;
   int fd = openat(files->directory, key, O_RDONLY | O_CLOEXEC);
   if (fd < 0)
     return errno == ENOENT ? -1 : -2;
   gsize got = 0;
-  while (got < room) {
-    gssize n = read(fd, buffer + got, room - got);
+  while (got < space) {
+    gssize n = read(fd, buffer + got, space - got);
     if (n < 0) {
       close(fd);
       return -2;
@@ -71,7 +71,7 @@ static gssize files_get(gpointer connection, const char *key, char *buffer, gsiz
     if (n == 0)
       break;
     got += (gsize)n;
-    if (got + 1 == room) /* as much as is expected: who knows the size reads once */
+    if (got + 1 == space) /* as much as is expected: who knows the size reads once */
       break;
   }
   close(fd);
@@ -103,8 +103,8 @@ static gboolean files_open(gpointer connection, const char *key) {
   return files->file >= 0;
 }
 
-static gssize files_read_open(gpointer connection, char *buffer, gsize room) {
-  return pread(((Files *)connection)->file, buffer, room, 0);
+static gssize files_read_open(gpointer connection, char *buffer, gsize space) {
+  return pread(((Files *)connection)->file, buffer, space, 0);
 }
 
 const Target target_file = {.name = "file",

@@ -31,14 +31,14 @@ static gboolean redis_append(gpointer connection, const char *key, const char *v
 
 static gboolean redis_remove(gpointer connection, const char *key) { return end(redisCommand(connection, "DEL %s", key)); }
 
-static gssize redis_get(gpointer connection, const char *key, char *buffer, gsize room) {
+static gssize redis_get(gpointer connection, const char *key, char *buffer, gsize space) {
   redisReply *reply = redisCommand(connection, "GET %s", key);
   gssize result = -2;
   if (reply != NULL && reply->type == REDIS_REPLY_NIL) {
     result = -1;
   } else if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
     result = (gssize)reply->len;
-    memcpy(buffer, reply->str, MIN(reply->len, room));
+    memcpy(buffer, reply->str, MIN(reply->len, space));
   }
   freeReplyObject(reply);
   return result;

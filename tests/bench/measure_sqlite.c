@@ -68,14 +68,14 @@ static gboolean sqlite_append(gpointer connection, const char *key, const char *
   return run(((Sqlite *)connection)->append, key, value, size);
 }
 
-static gssize sqlite_get(gpointer connection, const char *key, char *buffer, gsize room) {
+static gssize sqlite_get(gpointer connection, const char *key, char *buffer, gsize space) {
   Sqlite *s = connection;
   sqlite3_bind_text(s->get, 1, key, -1, SQLITE_STATIC);
   int rc = sqlite3_step(s->get);
   gssize result = rc == SQLITE_DONE ? -1 : -2;
   if (rc == SQLITE_ROW) {
     result = sqlite3_column_bytes(s->get, 0);
-    memcpy(buffer, sqlite3_column_blob(s->get, 0), MIN((gsize)result, room));
+    memcpy(buffer, sqlite3_column_blob(s->get, 0), MIN((gsize)result, space));
   }
   sqlite3_reset(s->get);
   return result;

@@ -101,7 +101,7 @@ static void read_all(QfsReplica *replica) {
   if (ops->meta_load(replica, &meta, NULL) && meta.has_view) {
     g_assert_cmpuint(meta.view.nodes, <=, QFS_NODES_MAX);
     g_assert_cmpuint(meta.view.n_unsettled, <=, QFS_VIEW_SETS_MAX);
-    g_assert_cmpuint(meta.view.n_passed, <=, QFS_VIEW_PASSED_MAX);
+    g_assert_cmpuint(meta.view.n_partial_starts, <=, QFS_PARTIAL_STARTS_MAX);
   }
   use_records(records);
 }

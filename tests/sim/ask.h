@@ -9,5 +9,5 @@ QfsStatus sim_ask_status(Sim *sim, QfsRequest *request);
 /* All entries of the directory. */
 GPtrArray *sim_ask_list(Sim *sim, const char *dir);
 
-/* DESIGN 1.8: all owners have the same version of the key. */
+/* Promise 5: all owners have the same version of the key. */
 void sim_check_owners_agree(Sim *sim, const char *key);

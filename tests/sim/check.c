@@ -603,7 +603,7 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
 }
 
 /* A version that was not settled survives the loss of W-1 of its holders; then nobody who is left may have it, and
- * that the others count is right as long as its key is not available (DESIGN 1.6). */
+ * that the others count is right as long as its key is not available (promise 7). */
 static gboolean may_be_hidden(Sim *sim, const SimKey *key) {
   if (!qfs_coordinator_is_blocked(sim->coordinator, key->name))
     return FALSE;

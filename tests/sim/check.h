@@ -1,4 +1,4 @@
-/* check.h - the invariants: what DESIGN section 1 promises, as code. Each failure ends the run (sim_fail).
+/* check.h - the invariants: what cluster/README.md promises, as code. Each failure ends the run (sim_fail).
  *
  *   check.c          versions: freshness, invention, acknowledgement, timestamps; steps of nodes
  *   check_content.c  the bytes of a value belong to exactly its version

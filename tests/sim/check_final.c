@@ -1,5 +1,5 @@
 /* check_final.c - after all faults, when the coordinator says that nothing is owed: every owner of
- * every key holds the same record and the same bytes (DESIGN 1.8). Looks at the disks themselves.
+ * every key holds the same record and the same bytes (promise 5). Looks at the disks themselves.
  */
 #include "check.h"
 #include "linked.h"
@@ -68,7 +68,7 @@ static void check_owners_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
   *out_record = g_steal_pointer(&first);
 }
 
-/* Settled means: on stable storage at every owner (DESIGN 1.6). */
+/* Settled means: on stable storage at every owner (promise 7). */
 static void check_settled(Sim *sim, const SimKey *key, QfsNodeSet owners, const QfsRecord *record) {
   for (guint node = 1; node <= sim->nodes_all; node++) {
     if (!qfs_set_has(owners, node))

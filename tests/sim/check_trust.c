@@ -16,11 +16,11 @@ static gboolean is_outdated(const SimKey *key, const QfsRecord *record) {
 }
 
 void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out) {
-  *out = (SimTrust){.stand = sim->coordinator != NULL ? qfs_coordinator_stand(sim->coordinator) : 0,
+  *out = (SimTrust){.validity = sim->coordinator != NULL ? qfs_coordinator_validity(sim->coordinator) : 0,
                     .run = sim->run,
                     .tellings = key->tellings};
   const SimTrust *trust = &key->trust;
-  if (out->stand == 0 || trust->record == NULL || trust->stand != out->stand || trust->run != out->run ||
+  if (out->validity == 0 || trust->record == NULL || trust->validity != out->validity || trust->run != out->run ||
       trust->tellings != out->tellings)
     return;
   SIM_CHECK(sim, !is_outdated(key, trust->record),
@@ -30,7 +30,7 @@ void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out) {
 }
 
 void sim_trust_answered(SimKey *key, const SimTrust *asked, QfsRecord *record) {
-  if (asked->stand == 0 || asked->tellings != key->tellings || record == NULL)
+  if (asked->validity == 0 || asked->tellings != key->tellings || record == NULL)
     return; /* it changed meanwhile */
   qfs_record_unref(key->trust.record);
   key->trust = *asked;

@@ -75,11 +75,11 @@ static void on_node_opens(Sim *sim, gpointer data) {
 }
 
 void sim_node_set_aside(Sim *sim, SimNode *node, const QfsMessage *wipe) {
-  if (qfs_node_meta(node->node) == NULL || node->aside_incarnation == wipe->incarnation)
+  if (qfs_node_meta(node->node) == NULL || node->quarantine_incarnation == wipe->incarnation)
     return;
   g_autofree QfsNodeMeta *meta = g_memdup2(qfs_node_meta(node->node), sizeof *meta);
   g_autoptr(GError) error = NULL;
-  node->aside_incarnation = wipe->incarnation;
+  node->quarantine_incarnation = wipe->incarnation;
   meta->mark = meta->settled = 0;
   g_clear_pointer(&node->reader, qfs_replica_close);
   g_clear_pointer(&node->node, qfs_node_free);
@@ -98,7 +98,7 @@ void sim_node_set_aside(Sim *sim, SimNode *node, const QfsMessage *wipe) {
     end_node(sim, node, error->message);
     return;
   }
-  qfs_node_note_aside(node->node, wipe->aside, TRUE);
+  qfs_node_note_quarantine(node->node, wipe->quarantine, TRUE);
 }
 
 void sim_node_start(Sim *sim, guint number, guint64 incarnation) {
@@ -106,7 +106,7 @@ void sim_node_start(Sim *sim, guint number, guint64 incarnation) {
   SIM_CHECK(sim, !node->started, "node %u was started while it runs", number);
   node->started = TRUE;
   node->process = incarnation;
-  node->aside_incarnation = 0;
+  node->quarantine_incarnation = 0;
   sim_after_in_run(sim, sim_random_spread(&sim->random, 100, 20 * SIM_MS), on_node_opens,
                    GUINT_TO_POINTER(number), NULL);
 }

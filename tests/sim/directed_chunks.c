@@ -5,10 +5,10 @@
 
 #define SIZE 200000
 
-static guint64 reclaim_runs(Hand *hand) {
+static guint64 chunk_gc_runs(Hand *hand) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   qfs_coordinator_status(hand->coordinator, status);
-  const guint64 runs = status->reclaim_runs;
+  const guint64 runs = status->chunk_gc_runs;
   qfs_engine_status_free(status);
   return runs;
 }
@@ -26,10 +26,10 @@ static void test_staged(void) {
   hand_submit(hand, stage);
   hand_settle(hand, qfs_set_all(3));
   g_assert_true(hand_is_answered(stage));
-  const guint64 runs = reclaim_runs(hand);
+  const guint64 runs = chunk_gc_runs(hand);
   reclaim(hand);
   hand_run(hand, 10 * HAND_SECOND);
-  g_assert_cmpuint(reclaim_runs(hand), >, runs);
+  g_assert_cmpuint(chunk_gc_runs(hand), >, runs);
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
   publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_STAGED;
   publish->attr.mode = stage->attr.mode;

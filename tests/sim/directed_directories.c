@@ -184,7 +184,7 @@ static void test_place_stays(void) {
   Hand *hand = hand_new(3, 3);
   hand_kill(hand);
   hand->config.tombstone_grace_s = 100;
-  hand->config.purge_period_s = 10;
+  hand->config.tombstone_gc_period_s = 10;
   g_assert_true(hand_start(hand));
   const guint64 number = find_place(hand, "x");
   hand_run(hand, 60 * HAND_SECOND);

@@ -9,7 +9,7 @@
 #define OTHER 4 /* who comes, goes and is given up meanwhile */
 #define WRITES                                                                                                         \
   (HAND_TYPE(PROMISE) | HAND_TYPE(VIEW) | HAND_TYPE(APPLY) | HAND_TYPE(CHUNKS) | HAND_TYPE(INTENT) | HAND_TYPE(COMMIT) |  \
-   HAND_TYPE(SYNC) | HAND_TYPE(REMOVE) | HAND_TYPE(WIPE) | HAND_TYPE(PURGE) | HAND_TYPE(MEND))
+   HAND_TYPE(SYNC) | HAND_TYPE(REMOVE) | HAND_TYPE(WIPE) | HAND_TYPE(PURGE) | HAND_TYPE(REPAIR))
 
 /* ---- faults ---- */
 

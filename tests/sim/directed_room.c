@@ -65,7 +65,7 @@ static void test_delete(void) {
   g_autofree char *value = g_strnfill(1 << 20, 'v');
   hand->full = NODES(3);
   hand->full_types = HAND_TYPE(CHUNKS);
-  for (guint i = 0; i < QFS_FLIGHT_BYTES_MAX >> 20; i++) {
+  for (guint i = 0; i < QFS_WRITE_BYTES_MAX >> 20; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
   }

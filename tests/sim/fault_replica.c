@@ -206,7 +206,7 @@ static gboolean fault_record_mend(QfsReplica *self, const char *key, guint64 pri
   const QfsRecord *known = truth_of(disk, key);
   g_autoptr(QfsRecord) truth = known != NULL ? qfs_record_ref(known) : NULL;
   if (!space(self, "record_mend", error) ||
-      !real->ops->record_mend(real, key, print, record, out_done, error))
+      !real->ops->record_repair(real, key, print, record, out_done, error))
     return FALSE;
   if (*out_done && truth != NULL && sim_record_order(record, truth) < 0) {
     /* Of a leftover it matters only that the holders have it. */
@@ -272,7 +272,7 @@ static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
 static gboolean fault_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
                                  gboolean *done, GError **error) {
   if (!space(self, "chunk_mend", error) ||
-      !inner(self)->ops->chunk_mend(inner(self), id, print, chunk, done, error))
+      !inner(self)->ops->chunk_repair(inner(self), id, print, chunk, done, error))
     return FALSE;
   if (print == 0 && *done)
     check_was_lost(fault(self)->disk, id);
@@ -366,7 +366,7 @@ static QfsFileWatch *fault_watch(QfsReplica *self) {
   return inner(self)->ops->watch(inner(self));
 }
 static gboolean fault_discard_aside(QfsReplica *self) {
-  return inner(self)->ops->discard_aside(inner(self));
+  return inner(self)->ops->discard_quarantine(inner(self));
 }
 
 static const QfsReplicaOps fault_ops = {
@@ -387,11 +387,11 @@ static const QfsReplicaOps fault_ops = {
     .record_walk = fault_record_walk,
     .chunk_exact = fault_chunk_exact,
     .chunk_print = fault_chunk_print,
-    .chunk_mend = fault_chunk_mend,
+    .chunk_repair = fault_chunk_mend,
     .chunk_walk = fault_chunk_walk,
     .bad_row = fault_bad_row,
     .record_print = fault_record_print,
-    .record_mend = fault_record_mend,
+    .record_repair = fault_record_mend,
     .chunk_put = fault_chunk_put,
     .chunk_get = fault_chunk_get,
     .chunk_trim = fault_chunk_trim,
@@ -408,7 +408,7 @@ static const QfsReplicaOps fault_ops = {
     .checkpoint = fault_checkpoint,
     .stats = fault_stats,
     .watch = fault_watch,
-    .discard_aside = fault_discard_aside,
+    .discard_quarantine = fault_discard_aside,
 };
 
 QfsReplica *sim_fault_replica_new(SimDisk *disk, QfsReplica *real, gboolean reader) {

@@ -16,7 +16,7 @@ static void cut_one_way(Sim *sim, SimNode *node) {
   node->from.cut = !to;
 }
 
-/* DESIGN 1.6: a version that is not settled survives W-1 losses, and as many nodes may fail at once as
+/* Promise 7: a version that is not settled survives W-1 losses, and as many nodes may fail at once as
  * the budget says; nodes that have not yet caught up again count, whatever made them fall behind. */
 gboolean sim_faults_may_lose(Sim *sim, guint number) {
   guint lost = 1, behind = 1;
@@ -48,7 +48,7 @@ static SimDamage damage_of(Sim *sim, FaultKind kind) {
 
 static void damage_disk(Sim *sim, FaultKind kind, guint number) {
   sim_node_crash(sim, number, "injected: damage");
-  /* Nobody can know what such a copy lost. One loss is survived as any other (DESIGN 1.6); but where other nodes may be
+  /* Nobody can know what such a copy lost. One loss is survived as any other (promise 7); but where other nodes may be
    * away beside that, a key whose newest version was there can't be told to be hidden. */
   if (kind == FAULT_OLD_COPY && sim->options.unlimited && sim_disk_copy_is_recent(&sim->disk[number]))
     return;

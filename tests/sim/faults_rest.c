@@ -1,4 +1,4 @@
-/* faults_rest.c - nodes are lost while the daemon is not there, whose store was at rest. DESIGN 1.6: all was settled, so as many
+/* faults_rest.c - nodes are lost while the daemon is not there, whose store was at rest. Promise 7: all was settled, so as many
  * nodes may be lost at once as the budget says, and every key is there. */
 #include "faults_private.h"
 

@@ -152,7 +152,7 @@ static void remove_node(Hand *hand, guint number, guint64 incarnation) {
 static gboolean takes_space(const Hand *hand, const QfsMessage *message) {
   if (hand->full_types != 0)
     return (hand->full_types & (1u << message->type)) != 0;
-  return !message->makes_room &&
+  return !message->makes_space &&
          (message->type == QFS_MESSAGE_CHUNKS || message->type == QFS_MESSAGE_APPLY || message->type == QFS_MESSAGE_INTENT);
 }
 
@@ -379,7 +379,7 @@ Hand *hand_new(guint nodes, guint replicas) {
                                         .replicas = replicas,
                                         .timeout_ms = 2000,
                                         .tombstone_grace_s = 86400,
-                                        .purge_period_s = 86400,
+                                        .tombstone_gc_period_s = 86400,
                                         .create = TRUE};
   g_strlcpy(hand->config.store, "00000000-0000-4000-8000-000000000000", sizeof hand->config.store);
   for (guint i = 1; i <= nodes; i++)

@@ -28,7 +28,7 @@ typedef enum {
 /* An answer of a GET, and under what it was asked for (check_trust.c). */
 typedef struct {
   QfsRecord *record;
-  guint64 stand;
+  guint64 validity;
   guint run, tellings;
 } SimTrust;
 
@@ -155,7 +155,7 @@ void sim_history_check_kept(Sim *sim);
 /* The change that made `record` of `key` was acknowledged. */
 void sim_history_acked(SimKey *key, const SimOp *op, const QfsRecord *record);
 
-/* DESIGN 1.2, from its words and not from the code: higher timestamp, then tombstone, then memcmp. */
+/* Promise 5, from its words and not from the code: higher timestamp, then tombstone, then memcmp. */
 int sim_record_order(const QfsRecord *a, const QfsRecord *b); /* NULL is older than everything */
 
 /* Is `record` a tombstone that may have been collected meanwhile, or older than one? */

@@ -540,10 +540,10 @@ static const QfsReplicaOps mem_ops = {
     .record_walk = mem_record_walk,
     .bad_row = mem_bad_row,
     .record_print = mem_record_print,
-    .record_mend = mem_record_mend,
+    .record_repair = mem_record_mend,
     .chunk_exact = mem_chunk_exact,
     .chunk_print = mem_chunk_print,
-    .chunk_mend = mem_chunk_mend,
+    .chunk_repair = mem_chunk_mend,
     .chunk_walk = mem_chunk_walk,
     .chunk_put = mem_chunk_put,
     .chunk_get = mem_chunk_get,
@@ -561,7 +561,7 @@ static const QfsReplicaOps mem_ops = {
     .checkpoint = mem_checkpoint,
     .stats = mem_stats,
     .watch = mem_watch,
-    .discard_aside = mem_discard_aside,
+    .discard_quarantine = mem_discard_aside,
 };
 
 static QfsReplica *open_as(MemDisk *disk, gboolean reader) {

@@ -133,15 +133,15 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
                                        .sync = sim_random_percent(&sim->random, 10),
                                        .timeout_ms = 2000,
                                        .tombstone_grace_s = 86400,
-                                       .purge_period_s = 60};
+                                       .tombstone_gc_period_s = 60};
   if (sim_random_percent(&sim->random, 70)) { /* deleted keys are forgotten soon */
     sim->config.tombstone_grace_s = sim_random_below(&sim->random, 3);
-    sim->config.purge_period_s = 1 + sim_random_below(&sim->random, 4);
+    sim->config.tombstone_gc_period_s = 1 + sim_random_below(&sim->random, 4);
   }
   if (sim_random_percent(&sim->random, 50))
     sim->config.scrub_period_s = 1 + sim_random_below(&sim->random, 5);
   if (sim_random_percent(&sim->random, 60))
-    sim->config.recent_bytes = sim_random_spread(&sim->random, 1000, 1000000);
+    sim->config.record_cache_bytes = sim_random_spread(&sim->random, 1000, 1000000);
   g_strlcpy(sim->config.store, "00000000-0000-4000-8000-000000000000", sizeof sim->config.store);
   sim_env_init(sim);
   for (guint i = 1; i <= sim->nodes_all; i++) {
@@ -238,7 +238,7 @@ static guint in_sync_size(Sim *sim) {
 }
 
 /* Beyond what must be survived lost disks may have had the only copies that were left: the store then waits for good
- * (DESIGN 1.6), and tells for which nodes: each of them did lose something, or never had anything yet, and so did W or more,
+ * (promise 7), and tells for which nodes: each of them did lose something, or never had anything yet, and so did W or more,
  * or all in-sync nodes. */
 static gboolean may_wait_for_good(Sim *sim) {
   QfsNodeSet nodes = sim->coordinator != NULL ? qfs_coordinator_waits_for(sim->coordinator) : 0;
@@ -265,7 +265,7 @@ static void end_run(Sim *sim) {
   sim->result->finished = TRUE;
 }
 
-/* DESIGN 1.6: the operator accepts the loss, of the nodes that the store names; then it goes on, with what is left. */
+/* Promise 7: the operator accepts the loss, of the nodes that the store names; then it goes on, with what is left. */
 static void accept_loss(Sim *sim) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   sim->loss_accepted = TRUE;
@@ -335,7 +335,7 @@ static void read_everything(Sim *sim, const char *when) {
   }
 }
 
-/* DESIGN 1.9: what a replica had before the deletes does not come back, though the deletes are forgotten. */
+/* Promise 6: what a replica had before the deletes does not come back, though the deletes are forgotten. */
 static void restore_after_collecting(Sim *sim) {
   guint number = 1 + sim_random_below(&sim->random, sim->nodes_n);
   sim_disk_keep_copy(&sim->disk[number]);
@@ -351,7 +351,7 @@ static gboolean others_are_well(Sim *sim) {
   return sim_all_is_well_but_held(sim);
 }
 
-/* DESIGN 1.9: deletes are forgotten without a node that was given up, and what it had does not come back with it. */
+/* Promise 6: deletes are forgotten without a node that was given up, and what it had does not come back with it. */
 static void evict_before_collecting(Sim *sim) {
   sim_faults_evict_one(sim);
   sim_run_for(sim, TAKE_OVER_US);
@@ -374,7 +374,7 @@ static void change_everything(Sim *sim, const char *when) {
   }
 }
 
-/* DESIGN 1.8, 1.11: what no number explains is found by comparing all holders, and mended; before that a lost chunk
+/* Promise 5: what no number explains is found by comparing all holders, and mended; before that a lost chunk
  * row is nothing that a reader or a writer sees. */
 static void plant_and_scrub(Sim *sim) {
   if (sim_random_percent(&sim->random, 50))
@@ -420,7 +420,7 @@ static void clients_and_faults(Sim *sim) {
   sim_faults_stop(sim);
 }
 
-/* DESIGN 1.7: past what it must survive it may refuse, and answers nothing that is not right. */
+/* Promise 3: past what it must survive it may refuse, and answers nothing that is not right. */
 static void fail_one_more(Sim *sim) {
   if (sim_random_percent(&sim->random, 50))
     return;
@@ -435,7 +435,7 @@ static void fail_one_more(Sim *sim) {
   }
 }
 
-/* DESIGN 1.6: of settled data, so many nodes may fail at once, and every key reads and writes. */
+/* Promise 7: of settled data, so many nodes may fail at once, and every key reads and writes. */
 static void fail_at_once(Sim *sim) {
   guint n = sim_faults_survivable(sim);
   if (n == 0)
@@ -453,7 +453,7 @@ static void fail_at_once(Sim *sim) {
 }
 
 
-/* DESIGN 1.6: and so may any minority, one after another with settling in between. */
+/* Promise 7: and so may any minority, one after another with settling in between. */
 static void fail_in_turn(Sim *sim) {
   guint n = sim->replicas_k > 1 ? (sim->nodes_n - 1) / 2 : 0;
   if (n == 0)
@@ -476,7 +476,7 @@ static void fail_in_turn(Sim *sim) {
   come_to_rest(sim, "nodes were down one after another");
 }
 
-/* DESIGN 1.6: and they may fail while the daemon is not there, however it ended. */
+/* Promise 7: and they may fail while the daemon is not there, however it ended. */
 static void fail_while_away(Sim *sim) {
   if (sim_faults_survivable(sim) == 0)
     return;

@@ -71,7 +71,7 @@ typedef struct {
   guint number;
   gboolean started;
   guint64 process;    /* the incarnation that it was started as */
-  guint64 aside_incarnation; /* in which its replica was set aside by command */
+  guint64 quarantine_incarnation; /* in which its replica was set aside by command */
   QfsNode *node;      /* NULL: not open */
   QfsReplica *reader; /* for direct reads; opened when first used */
   GPtrArray *inbox;   /* QfsMessage that arrived */

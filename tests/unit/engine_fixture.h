@@ -72,7 +72,7 @@ static QfsStatus run_request(Fixture *f, QfsRequest *request) {
   request->done = wake_waiter;
   request->user_data = &waiter;
   request->now_ns = g_get_real_time() * 1000;
-  request->lend = (g_atomic_int_add(&requests_run, 1) & 1) != 0;
+  request->run_inline = (g_atomic_int_add(&requests_run, 1) & 1) != 0;
   qfs_engine_submit(f->engine, request);
   struct timespec until;
   clock_gettime(CLOCK_REALTIME, &until);

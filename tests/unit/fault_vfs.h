@@ -23,7 +23,7 @@ static struct {
   gboolean lies; /* a write that fails has written all the same */
   gboolean once; /* only one step fails */
   gboolean fails_commit; /* the write that ends the next commit in the log is done, and answers SQLITE_FULL */
-  gssize room;   /* by how many bytes files may grow; -1: without end */
+  gssize space;   /* by how many bytes files may grow; -1: without end */
   const char *unreadable; /* files whose names end so can't be read; NULL: none */
   const char *unopenable; /* ... can't be opened */
   guint syncs, reads, writes;
@@ -49,7 +49,7 @@ static inline void fault_vfs_reset(void) {
   fault.code = SQLITE_IOERR_WRITE;
   fault.syncs_only = fault.lies = fault.once = fault.fails_commit = FALSE;
   fault.unreadable = fault.unopenable = NULL;
-  fault.room = -1;
+  fault.space = -1;
   fault.syncs = fault.reads = fault.writes = 0;
   fault.image_dir = NULL;
   fault.before_read = NULL;
@@ -77,12 +77,12 @@ static gssize fault_length(sqlite3_file *file) {
 
 /* Is there room for the file to become so long? */
 static gboolean fault_has_room(sqlite3_file *file, gssize end) {
-  if (fault.room < 0)
+  if (fault.space < 0)
     return TRUE;
   const gssize more = MAX(end - fault_length(file), 0);
-  if (more > fault.room)
+  if (more > fault.space)
     return FALSE;
-  fault.room -= more;
+  fault.space -= more;
   return TRUE;
 }
 
@@ -130,8 +130,8 @@ static int fault_write(sqlite3_file *file, const void *from, int n, sqlite3_int6
 static int fault_truncate(sqlite3_file *file, sqlite3_int64 size) {
   if (fault_is_due(FALSE))
     return SQLITE_IOERR_TRUNCATE;
-  if (fault.room >= 0)
-    fault.room += MAX(fault_length(file) - (gssize)size, 0);
+  if (fault.space >= 0)
+    fault.space += MAX(fault_length(file) - (gssize)size, 0);
   return fault_real(file)->pMethods->xTruncate(fault_real(file), size);
 }
 static void fault_copy_to_image(const char *name) {

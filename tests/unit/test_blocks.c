@@ -299,13 +299,13 @@ static void closed_replica_keeps_no_room(Fixture *fixture, gconstpointer data) {
 static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autofree char *live = g_build_filename(fixture->dir, "replica.db-data", NULL);
-  g_autofree char *aside = g_build_filename(fixture->dir, "replica.damaged-data", NULL);
+  g_autofree char *quarantine = g_build_filename(fixture->dir, "replica.damaged-data", NULL);
   put_filled(fixture->replica, 0, 1, 'a');
   fixture_close(fixture);
-  g_assert_cmpint(g_rename(live, aside), ==, 0);
-  g_assert_true(qfs_replica_set_aside(fixture->dir, "tried", NULL, &error));
+  g_assert_cmpint(g_rename(live, quarantine), ==, 0);
+  g_assert_true(qfs_replica_quarantine(fixture->dir, "tried", NULL, &error));
   g_assert_no_error(error);
-  g_assert_true(g_file_test(aside, G_FILE_TEST_EXISTS));
+  g_assert_true(g_file_test(quarantine, G_FILE_TEST_EXISTS));
   fixture_open(fixture);
 }
 
@@ -509,7 +509,7 @@ static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
   const QfsChunk chunk = {.object = OBJECT, .index = 1, .version = 1, .seq = 1, .data = bytes};
   g_autoptr(GError) error = NULL;
   put_filled(fixture->replica, 0, 1, 'a');
-  fault.room = 0;
+  fault.space = 0;
   begin(fixture->replica);
   g_assert_false(fixture->replica->ops->chunk_put(fixture->replica, &chunk, &error) &&
                  fixture->replica->ops->commit(fixture->replica, FALSE, &error));
@@ -517,7 +517,7 @@ static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
   fixture->replica->ops->rollback(fixture->replica);
   assert_filled(fixture->replica, 0, 1, 'a');
   assert_filled(fixture->replica, 1, 1, 0);
-  fault.room = -1;
+  fault.space = -1;
   put_filled(fixture->replica, 1, 1, 'b'); /* by SQLite: its commit failed, and nothing waits in front until one succeeds */
   put_filled(fixture->replica, 2, 1, 'c');
   assert_filled(fixture->replica, 1, 1, 'b');

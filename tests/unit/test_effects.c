@@ -46,7 +46,7 @@ static gpointer hang(gpointer data) {
   for (int i = 1; i <= 2; i++)
     qfs_effects_push(mine, &(QfsEffect){.owner = world, .what = GINT_TO_POINTER(i)});
   qfs_effects_owe(mine, QFS_OWED_LATER, world, 3);
-  qfs_effects_owe(mine, QFS_OWED_GATHERED, world, 4);
+  qfs_effects_owe(mine, QFS_OWED_BATCHED, world, 4);
   const gboolean may = qfs_effects_visit(mine, world->watch, 3);
   g_atomic_int_inc(&world->at_disk);
   while (may && !g_atomic_int_get(&world->answers))
@@ -57,7 +57,7 @@ static gpointer hang(gpointer data) {
     wait_for_name("hangs");
   }
   run(world); /* what is left, if anything is */
-  while (qfs_effects_pay(mine, QFS_OWED_LATER) != 0 || qfs_effects_pay(mine, QFS_OWED_GATHERED) != 0)
+  while (qfs_effects_pay(mine, QFS_OWED_LATER) != 0 || qfs_effects_pay(mine, QFS_OWED_BATCHED) != 0)
     g_atomic_int_inc(&world->run);
   return GINT_TO_POINTER(may);
 }

@@ -161,7 +161,7 @@ static void wait_moved(Fixture *f, guint nodes, guint replicas) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
     g_assert_cmpuint(status->count.rebuilt, ==, 0); /* nothing was damaged */
     moved = !status->resizing && status->nodes == nodes && status->replicas == replicas &&
-            status->purge_waits_for == NULL;
+            status->tombstone_gc_waits_for == NULL;
     qfs_engine_status_free(status);
   }
 }

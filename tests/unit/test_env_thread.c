@@ -194,7 +194,7 @@ QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *c, const char *key) {
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *c, const char *key) {
   return 0;
 }
-guint64 qfs_coordinator_stand(const QfsCoordinator *c) {
+guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
   return 1;
 }
 
@@ -271,7 +271,7 @@ static QfsStatus run_request(Fixture *f, QfsRequest *request) {
   Waiter waiter = WAITER_INIT;
   request->done = count_done;
   request->user_data = &waiter;
-  request->lend = (QfsLend)(g_atomic_int_add(&requests_run, 1) % 4);
+  request->run_inline = (QfsInline)(g_atomic_int_add(&requests_run, 1) % 4);
   qfs_env_thread_submit(f->threads, request);
   qfs_env_thread_release(f->threads); /* without effect but where it gathers */
   wait_done(&waiter, 1);
@@ -348,10 +348,10 @@ static void test_down_closes_files(Fixture *f, gconstpointer data) {
   get(f, 2, "a", &status);
   g_assert_cmpint(status, ==, QFS_NO_QUORUM);
 
-  g_autofree char *aside = g_strconcat(f->dirs[1], ".away", NULL);
-  g_assert_cmpint(g_rename(f->dirs[1], aside), ==, 0);
+  g_autofree char *quarantine = g_strconcat(f->dirs[1], ".away", NULL);
+  g_assert_cmpint(g_rename(f->dirs[1], quarantine), ==, 0);
   g_assert_cmpuint(get(f, 1, "a", NULL), ==, 0);
-  g_assert_cmpint(g_rename(aside, f->dirs[1]), ==, 0);
+  g_assert_cmpint(g_rename(quarantine, f->dirs[1]), ==, 0);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpuint(get(f, 2, "a", NULL), ==, 7);
 }
@@ -396,14 +396,14 @@ static void test_damaged_replica(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, 1, "a", 5), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_autofree char *path = g_build_filename(f->dirs[0], "replica.db", NULL);
-  g_autofree char *aside = g_build_filename(f->dirs[0], "replica.damaged", NULL);
+  g_autofree char *quarantine = g_build_filename(f->dirs[0], "replica.damaged", NULL);
   g_autofree char *junk = g_strnfill(8192, 'x');
   g_assert_true(g_file_set_contents(path, junk, 8192, NULL));
   g_assert_cmpint(node_action(f, 1, QFS_NODE_UP), ==, QFS_OK);
   QfsStatus status;
   get(f, 1, "a", &status);
   g_assert_cmpint(status, ==, QFS_NOT_FOUND);
-  g_assert_true(g_file_test(aside, G_FILE_TEST_EXISTS));
+  g_assert_true(g_file_test(quarantine, G_FILE_TEST_EXISTS));
 }
 
 typedef struct {
@@ -426,7 +426,7 @@ static void next_in_chain(QfsRequest *request, gpointer user_data) {
   }
   QfsRequest *next = qfs_request_new(QFS_REQUEST_GET, "a", next_in_chain, chain);
   next->node = 1 + chain->left % NODES;
-  next->lend = QFS_LEND_ALL; /* else another thread reads */
+  next->run_inline = QFS_INLINE_ALL; /* else another thread reads */
   qfs_env_thread_submit(chain->f->threads, next);
 }
 
@@ -437,7 +437,7 @@ static void test_chain(Fixture *f, gconstpointer data) {
     g_assert_cmpint(put(f, node, "other", 1), ==, QFS_OK); /* they are open */
   QfsRequest *first = qfs_request_new(QFS_REQUEST_GET, "a", next_in_chain, &chain);
   first->node = 1;
-  first->lend = QFS_LEND_ALL;
+  first->run_inline = QFS_INLINE_ALL;
   qfs_env_thread_submit(f->threads, first);
   wait_done(&chain.waiter, 1);
   g_assert_cmpint((char *)chain.shallowest - (char *)chain.deepest, <, 4096);
@@ -513,10 +513,10 @@ static void note_thread(QfsRequest *request, gpointer user_data) {
   count_done(request, &lent->waiter);
 }
 
-static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsLend lend, Lent *lent) {
+static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsInline run_inline, Lent *lent) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, note_thread, lent);
   request->node = node;
-  request->lend = lend;
+  request->run_inline = run_inline;
   request->record = qfs_record_new(key);
   request->record->kind = QFS_KIND_VALUE;
   request->record->timestamp = request->record->seq = timestamp;
@@ -524,13 +524,13 @@ static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsLe
 }
 
 /* How many of `n` puts the calling thread completed itself. */
-static guint puts_by_caller(Fixture *f, guint n, QfsLend lend) {
+static guint puts_by_caller(Fixture *f, guint n, QfsInline run_inline) {
   guint by_caller = 0;
   const char *const keys[] = {"kept", "lent", "all"};
-  const char *key = keys[lend];
+  const char *key = keys[run_inline];
   for (guint i = 1; i <= n; i++) {
     Lent lent = {.waiter = WAITER_INIT};
-    QfsRequest *request = new_put(1 + i % NODES, key, i, lend, &lent);
+    QfsRequest *request = new_put(1 + i % NODES, key, i, run_inline, &lent);
     qfs_env_thread_submit(f->threads, request);
     wait_done(&lent.waiter, 1);
     g_assert_cmpint(request->status, ==, QFS_OK);
@@ -543,9 +543,9 @@ static guint puts_by_caller(Fixture *f, guint n, QfsLend lend) {
 
 static void test_lent(Fixture *f, gconstpointer data) {
   /* A lent thread does the work of nodes that sleep; one that is not never does. */
-  g_assert_cmpuint(puts_by_caller(f, 50, QFS_LEND_NOTHING), ==, 0);
-  g_assert_cmpuint(puts_by_caller(f, 500, QFS_LEND_FOR_ANSWER), >, 0);
-  g_assert_cmpuint(puts_by_caller(f, 500, QFS_LEND_ALL), >, 0);
+  g_assert_cmpuint(puts_by_caller(f, 50, QFS_INLINE_NOTHING), ==, 0);
+  g_assert_cmpuint(puts_by_caller(f, 500, QFS_INLINE_FOR_ANSWER), >, 0);
+  g_assert_cmpuint(puts_by_caller(f, 500, QFS_INLINE_ALL), >, 0);
 }
 
 static guint done_of(Waiter *waiter) {
@@ -563,7 +563,7 @@ static void test_gathered(Fixture *f, gconstpointer data) {
     Lent lent[2] = {{.waiter = WAITER_INIT}, {.waiter = WAITER_INIT}};
     QfsRequest *requests[2];
     for (guint i = 0; i < 2; i++) {
-      requests[i] = new_put(1 + round % NODES, "gathered", 2 * round + i, QFS_LEND_GATHER, &lent[i]);
+      requests[i] = new_put(1 + round % NODES, "gathered", 2 * round + i, QFS_INLINE_BATCH, &lent[i]);
       qfs_env_thread_submit(f->threads, requests[i]);
     }
     g_usleep(REST_US);

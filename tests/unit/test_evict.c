@@ -105,8 +105,8 @@ static guint wait_collected(Fixture *f) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (;;) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
-    const gboolean running = status->purge_running;
-    const guint64 removed = status->purge_last_removed;
+    const gboolean running = status->tombstone_gc_running;
+    const guint64 removed = status->tombstone_gc_last_removed;
     qfs_engine_status_free(status);
     if (!running)
       return (guint)removed;
@@ -121,8 +121,8 @@ static void test_collecting(Fixture *f, gconstpointer data) {
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_DOWN), ==, QFS_OK);
   g_autofree char *dir = node_dir(f, 3);
-  g_autofree char *aside = g_strconcat(dir, ".aside", NULL);
-  copy_replica(dir, aside);
+  g_autofree char *quarantine = g_strconcat(dir, ".aside", NULL);
+  copy_replica(dir, quarantine);
   for (guint i = 0; i < N_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
     QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
@@ -131,11 +131,11 @@ static void test_collecting(Fixture *f, gconstpointer data) {
   }
   wait_settled(f, 4);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
-  g_assert_nonnull(status->purge_waits_for);
+  g_assert_nonnull(status->tombstone_gc_waits_for);
   qfs_engine_status_free(status);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_EVICT), ==, QFS_OK);
   g_assert_cmpuint(wait_collected(f), >=, N_KEYS);
-  copy_replica(aside, dir);
+  copy_replica(quarantine, dir);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_UP), ==, QFS_OK);
   wait_settled(f, 5);
   assert_all(f, NULL);

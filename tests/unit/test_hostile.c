@@ -17,7 +17,7 @@ static void assert_refused(Fixture *fixture, int code) {
 
 static void assert_begins_anew(Fixture *fixture) {
   g_autoptr(GError) error = NULL;
-  g_assert_true(qfs_replica_set_aside(fixture->dir, "hostile", NULL, &error));
+  g_assert_true(qfs_replica_quarantine(fixture->dir, "hostile", NULL, &error));
   g_assert_no_error(error);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", NULL);
@@ -189,7 +189,7 @@ static void link_to_another_replica(Fixture *fixture, gconstpointer data) {
     g_assert_cmpint(symlink(other.dir, fresh), ==, 0);
     if (i == 1) {
       const QfsNodeMeta meta = {.node = 3};
-      g_assert_true(qfs_replica_set_aside(fixture->dir, "tried", &meta, NULL));
+      g_assert_true(qfs_replica_quarantine(fixture->dir, "tried", &meta, NULL));
     }
     fixture_open(fixture);
     g_assert_false(g_file_test(fresh, G_FILE_TEST_IS_SYMLINK));
@@ -207,7 +207,7 @@ static void filled_place(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   g_assert_cmpint(g_mkdir(fresh, 0700), ==, 0);
   plant(DIRECTORY, file, "");
-  g_assert_true(qfs_replica_set_aside(fixture->dir, "tried", &meta, &error));
+  g_assert_true(qfs_replica_quarantine(fixture->dir, "tried", &meta, &error));
   g_assert_no_error(error);
   fixture_open(fixture);
   QfsNodeMeta found;
@@ -219,11 +219,11 @@ static void filled_place(Fixture *fixture, gconstpointer data) {
 static void pipe_for_a_reason(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_build_filename(fixture->dir, "replica.damaged.txt", NULL);
   fixture_close(fixture);
-  g_assert_true(qfs_replica_set_aside(fixture->dir, "why", NULL, NULL));
-  g_autofree char *why = qfs_replica_aside_reason(fixture->dir);
+  g_assert_true(qfs_replica_quarantine(fixture->dir, "why", NULL, NULL));
+  g_autofree char *why = qfs_replica_quarantine_reason(fixture->dir);
   g_assert_cmpstr(why, ==, "why");
   plant(PIPE, text, NULL);
-  g_autofree char *unknown = qfs_replica_aside_reason(fixture->dir);
+  g_autofree char *unknown = qfs_replica_quarantine_reason(fixture->dir);
   g_assert_cmpstr(unknown, ==, "damaged");
   fixture_open(fixture);
 }

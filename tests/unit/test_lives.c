@@ -15,7 +15,7 @@ static void wait_for_reclaiming(Fixture *f) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
   for (gboolean done = FALSE; !done; g_usleep(2000)) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
-    done = status->reclaim_runs > 0;
+    done = status->chunk_gc_runs > 0;
     qfs_engine_status_free(status);
     g_assert_cmpint(g_get_monotonic_time(), <, until_us);
   }

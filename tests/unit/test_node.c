@@ -763,11 +763,11 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "b"), ==, 11);
   g_assert_cmpuint(print, !=, 0);
   for (guint i = 0; i < 2; i++) { /* a repeated request finds nothing to mend */
-    QfsMessage *mend = add(f, QFS_MESSAGE_MEND);
-    mend->key = g_strdup("a");
-    mend->print = print;
-    mend->records = qfs_records_new();
-    g_ptr_array_add(mend->records, value("a", 11 + i, 4, "4"));
+    QfsMessage *repair = add(f, QFS_MESSAGE_REPAIR);
+    repair->key = g_strdup("a");
+    repair->print = print;
+    repair->records = qfs_records_new();
+    g_ptr_array_add(repair->records, value("a", 11 + i, 4, "4"));
     run(f);
     g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
     g_assert_cmpint(reply(f, 0)->more, ==, i == 0);

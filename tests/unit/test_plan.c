@@ -65,9 +65,9 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
   GRand *rand = g_rand_new_with_seed(seed);
   Store store = {qfs_record_new("k"),
                  g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_bytes_unref)};
-  gsize room = 2 * (gsize)max_offset + max_len, size = 0;
-  g_autofree guint8 *model = g_malloc0(room);
-  g_autofree guint8 *seen = g_malloc0(room);
+  gsize space = 2 * (gsize)max_offset + max_len, size = 0;
+  g_autofree guint8 *model = g_malloc0(space);
+  g_autofree guint8 *seen = g_malloc0(space);
   for (guint step = 0; step < 300; step++) {
     guint what = g_rand_int_range(rand, 0, 10);
     g_autoptr(QfsPlan) plan = NULL;
@@ -90,7 +90,7 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
       gsize offset = what < 5 ? size : (gsize)g_rand_int_range(rand, 0, max_offset);
       if (replace)
         offset = 0;
-      if (offset + len > room)
+      if (offset + len > space)
         continue;
       guint8 *bytes = g_malloc(len);
       for (gsize i = 0; i < len; i++)
@@ -98,7 +98,7 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
       g_autoptr(GBytes) data = g_bytes_new_take(bytes, len);
       plan = qfs_plan_write(store.record, replace, offset, data);
       if (replace) {
-        memset(model, 0, room);
+        memset(model, 0, space);
         size = 0;
       }
       memcpy(model + offset, bytes, len);

@@ -228,10 +228,10 @@ static guint64 print_of(QfsReplica *replica, const char *key) {
   return print;
 }
 
-static gboolean mend(QfsReplica *replica, const char *key, guint64 print, const QfsRecord *record) {
+static gboolean repair(QfsReplica *replica, const char *key, guint64 print, const QfsRecord *record) {
   gboolean done = 7;
   begin(replica);
-  g_assert_true(replica->ops->record_mend(replica, key, print, record, &done, NULL));
+  g_assert_true(replica->ops->record_repair(replica, key, print, record, &done, NULL));
   commit(replica);
   return done;
 }
@@ -251,15 +251,15 @@ static void bad_row_is_mended(Fixture *fixture, gconstpointer data) {
   guint64 print = print_of(replica, "d/k");
   g_assert_cmpuint(print, !=, healthy);
   g_assert_cmpuint(print_of(replica, "other"), ==, 0);
-  g_assert_false(mend(replica, "d/k", healthy, good));
-  g_assert_false(mend(replica, "other", 0, good));
-  g_assert_true(mend(replica, "d/k", print, good));
+  g_assert_false(repair(replica, "d/k", healthy, good));
+  g_assert_false(repair(replica, "other", 0, good));
+  g_assert_true(repair(replica, "d/k", print, good));
   assert_text(replica, "d/k", "good");
   g_assert_cmpuint(print_of(replica, "d/k"), ==, healthy);
-  g_assert_false(mend(replica, "d/k", print, NULL));
+  g_assert_false(repair(replica, "d/k", print, NULL));
   assert_text(replica, "d/k", "good");
   raw_sql(fixture, "UPDATE record SET mode = 1");
-  g_assert_true(mend(replica, "d/k", print_of(replica, "d/k"), NULL));
+  g_assert_true(repair(replica, "d/k", print_of(replica, "d/k"), NULL));
   g_assert_cmpuint(print_of(replica, "d/k"), ==, 0);
 }
 

@@ -7,9 +7,9 @@
  * the rows that none of them needs: rows of other writes, rows that a newer one of the same write or a later one
  * replaces. (Rows at nodes that do not own them are removed before: remove_strays.c.)
  *
- * What protects a row: a flight that names its object, under way or begun since the nodes were asked (a rename is nowhere
+ * What protects a row: a write that names its object, under way or begun since the nodes were asked (a rename is nowhere
  * for a moment); an object that is being staged; a pin, for rows that some record of the object had. So a row whose record
- * is not there yet stays: from its chunks to that record some flight of its object is always under way, but for while a
+ * is not there yet stays: from its chunks to that record some write of its object is always under way, but for while a
  * view is; then the run ends, and what it sent before is refused for its epoch. And nothing goes before a
  * round of settling has made durable what the nodes answered: a power failure must not bring an older record
  * back without its chunks.
@@ -27,7 +27,7 @@
 #define RETRY_US (60 * 1000 * 1000)
 #define SPANS_MANY 8
 
-struct QfsReclaim {
+struct QfsChunkGc {
   guint64 id;
   guint64 epoch;        /* of the view that it is for */
   gboolean whole;       /* nothing was passed over */
@@ -45,10 +45,10 @@ struct QfsReclaim {
   guint64 removed;
 };
 
-static void reclaim_step(QfsCoordinator *c);
+static void chunk_gc_step(QfsCoordinator *c);
 
-void qfs_reclaim_stop(QfsCoordinator *c) {
-  QfsReclaim *r = c->chunk_gc.run;
+void qfs_chunk_gc_stop(QfsCoordinator *c) {
+  QfsChunkGc *r = c->chunk_gc.run;
   if (r == NULL)
     return;
   c->chunk_gc.run = NULL;
@@ -61,7 +61,7 @@ void qfs_reclaim_stop(QfsCoordinator *c) {
 
 /* ---- when ---- */
 
-void qfs_reclaim_want(QfsCoordinator *c) {
+void qfs_chunk_gc_want(QfsCoordinator *c) {
   c->chunk_gc.wanted = TRUE;
   c->chunk_gc.seq = 0;
 }
@@ -76,23 +76,23 @@ static guint64 move_mark(QfsCoordinator *c) {
 }
 
 static gboolean may_run(const QfsCoordinator *c) {
-  return qfs_purge_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
+  return qfs_tombstone_gc_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
 }
 
-gboolean qfs_reclaim_is_due(const QfsCoordinator *c) {
-  return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_purge_may_run(c));
+gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c) {
+  return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_tombstone_gc_may_run(c));
 }
 
 /* ---- requests ---- */
 
-static QfsReclaim *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+static QfsChunkGc *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   return c->chunk_gc.run != NULL && c->chunk_gc.run->id == id ? c->chunk_gc.run : NULL;
 }
 
 static void interrupt(QfsCoordinator *c) {
-  qfs_reclaim_stop(c);
-  qfs_reclaim_want(c);
+  qfs_chunk_gc_stop(c);
+  qfs_chunk_gc_want(c);
 }
 
 /* FALSE: the run has ended; a later one begins anew. */
@@ -108,24 +108,24 @@ static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
 
 /* ---- which rows stay ---- */
 
-static void note_busy(QfsReclaim *r, QfsObjectId id) {
+static void note_busy(QfsChunkGc *r, QfsObjectId id) {
   if (!qfs_object_is_none(id) && !g_hash_table_contains(r->busy, &id))
     g_hash_table_add(r->busy, g_memdup2(&id, sizeof id));
 }
 
-static void note_message(QfsReclaim *r, const QfsMessage *message) {
+static void note_message(QfsChunkGc *r, const QfsMessage *message) {
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     note_busy(r, ((const QfsRecord *)message->records->pdata[i])->object);
   if (message->chunks != NULL && message->chunks->len > 0)
     note_busy(r, ((const QfsChunk *)message->chunks->pdata[0])->object);
 }
 
-void qfs_reclaim_note_flight(QfsCoordinator *c, const QfsMessage *message) {
+void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
   if (c->chunk_gc.run != NULL)
     note_message(c->chunk_gc.run, message);
 }
 
-static gboolean is_busy(QfsCoordinator *c, QfsReclaim *r, QfsObjectId id) {
+static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
   if (qfs_object_is_staged(c, id) && !BROKEN(reclaim_ignores_staged))
     return TRUE;
   if (!g_hash_table_contains(r->busy, &id) || BROKEN(reclaim_sees_no_flights))
@@ -136,7 +136,7 @@ static gboolean is_busy(QfsCoordinator *c, QfsReclaim *r, QfsObjectId id) {
 
 /* The row that `record` reads at the group's index, of those from `from` to `to`; or `to`. Behind the end, too: an
  * empty row there may be all that hides an older one at a node that has not been swept, should the value grow. */
-static guint needed_row(const QfsReclaim *r, const QfsRecord *record, guint from, guint to) {
+static guint needed_row(const QfsChunkGc *r, const QfsRecord *record, guint from, guint to) {
   for (guint i = to; i-- > from;)
     if (qfs_spans_have(record->spans, ((const QfsChunk *)r->rows->pdata[i])->version))
       return i;
@@ -144,7 +144,7 @@ static guint needed_row(const QfsReclaim *r, const QfsRecord *record, guint from
 }
 
 /* Adds those rows of a group (one object, one index, in the order of their numbers) that can go. */
-static void sweep_group(QfsCoordinator *c, QfsReclaim *r, guint from, guint to, GPtrArray *garbage) {
+static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to, GPtrArray *garbage) {
   const QfsChunk *first = r->rows->pdata[from];
   if (is_busy(c, r, first->object))
     return;
@@ -174,21 +174,21 @@ static void sweep_group(QfsCoordinator *c, QfsReclaim *r, guint from, guint to, 
 
 /* ---- the steps of a page ---- */
 
-static void page_done(QfsCoordinator *c, QfsReclaim *r) {
+static void page_done(QfsCoordinator *c, QfsChunkGc *r) {
   r->at = *(const QfsChunk *)r->rows->pdata[r->rows->len - 1];
   g_clear_pointer(&r->rows, g_ptr_array_unref);
   g_clear_pointer(&r->records, g_ptr_array_unref);
   g_hash_table_remove_all(r->busy);
-  reclaim_step(c);
+  chunk_gc_step(c);
 }
 
 static void discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsReclaim *r = chunk_gc_of_ticket(c, data);
+  QfsChunkGc *r = chunk_gc_of_ticket(c, data);
   if (r != NULL && chunk_gc_accepts(c, peer, reply))
     page_done(c, r);
 }
 
-static void sweep_page(QfsCoordinator *c, QfsReclaim *r) {
+static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
   g_autoptr(GPtrArray) garbage = qfs_chunks_new();
   for (guint from = 0, to; from < r->rows->len; from = to) {
     for (to = from + 1; to < r->rows->len && qfs_chunk_same_group(r->rows->pdata[from], r->rows->pdata[to]);)
@@ -204,7 +204,7 @@ static void sweep_page(QfsCoordinator *c, QfsReclaim *r) {
   qfs_settle_now(c);
 }
 
-static void discard_page(QfsCoordinator *c, QfsReclaim *r) {
+static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
   r->removed += r->garbage->len;
   c->stat.chunks_reclaimed += r->garbage->len;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, r->node);
@@ -215,7 +215,7 @@ static void discard_page(QfsCoordinator *c, QfsReclaim *r) {
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsReclaim *r = chunk_gc_of_ticket(c, data);
+  QfsChunkGc *r = chunk_gc_of_ticket(c, data);
   if (r == NULL || !chunk_gc_accepts(c, peer, reply))
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++)
@@ -224,7 +224,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     sweep_page(c, r);
 }
 
-static void ask_for_records(QfsCoordinator *c, QfsReclaim *r) {
+static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
   g_autoptr(GPtrArray) objects = qfs_chunks_new();
   for (guint i = 0; i < r->rows->len; i++) {
     const QfsChunk *row = r->rows->pdata[i];
@@ -235,7 +235,7 @@ static void ask_for_records(QfsCoordinator *c, QfsReclaim *r) {
     g_ptr_array_add(objects, name);
   }
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
-    note_message(r, ((const QfsFlight *)link->data)->message);
+    note_message(r, ((const QfsReplicatedWrite *)link->data)->message);
   r->records = qfs_records_new();
   const QfsNodeSet asked =
       BROKEN(reclaim_asks_one_node) ? c->view.in_sync & -c->view.in_sync : c->view.in_sync;
@@ -250,7 +250,7 @@ static void ask_for_records(QfsCoordinator *c, QfsReclaim *r) {
 }
 
 static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsReclaim *r = chunk_gc_of_ticket(c, data);
+  QfsChunkGc *r = chunk_gc_of_ticket(c, data);
   if (r == NULL || !chunk_gc_accepts(c, peer, reply))
     return;
   /* Which row of a group is read depends on the whole group: one that may go on is left for the next page. */
@@ -258,7 +258,7 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   r->more = reply->more;
   if (n == 0) {
     r->limit *= 2; /* more rows of one index than a page takes */
-    reclaim_step(c);
+    chunk_gc_step(c);
     return;
   }
   r->limit = ROWS_LIMIT;
@@ -271,7 +271,7 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 
 /* ---- a run ---- */
 
-static void reclaim_end(QfsCoordinator *c, QfsReclaim *r) {
+static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " chunks that no value has were reclaimed", r->removed);
   c->chunk_gc.last_removed = r->removed;
@@ -282,22 +282,22 @@ static void reclaim_end(QfsCoordinator *c, QfsReclaim *r) {
     c->chunk_gc.proof = QFS_SEQ(r->epoch, 0);
     c->chunk_gc.proof_seq = move_mark(c);
   } else {
-    qfs_reclaim_want(c);
+    qfs_chunk_gc_want(c);
     c->chunk_gc.at_us = c->env->now_us(c->env) + RETRY_US;
     qfs_wake_at(c, c->chunk_gc.at_us);
   }
-  qfs_reclaim_stop(c);
+  qfs_chunk_gc_stop(c);
 }
 
-static void reclaim_step(QfsCoordinator *c) {
-  QfsReclaim *r = c->chunk_gc.run;
-  if (r->epoch != c->view.epoch || !qfs_purge_may_run(c)) {
+static void chunk_gc_step(QfsCoordinator *c) {
+  QfsChunkGc *r = c->chunk_gc.run;
+  if (r->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
     interrupt(c);
     return;
   }
   if (!r->more) {
     if (r->nodes == 0) {
-      reclaim_end(c, r);
+      chunk_gc_end(c, r);
       return;
     }
     r->node = (guint)__builtin_ctzll(r->nodes) + 1;
@@ -314,39 +314,39 @@ static void reclaim_step(QfsCoordinator *c) {
   qfs_rpc_send(c, &c->peer[r->node], message, listed, qfs_ticket_new(r->id));
 }
 
-static void reclaim_start(QfsCoordinator *c) {
+static void chunk_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
   c->chunk_gc.wanted = FALSE;
-  QfsReclaim *r = g_new0(QfsReclaim, 1);
+  QfsChunkGc *r = g_new0(QfsChunkGc, 1);
   r->id = ++ids;
   r->epoch = c->view.epoch;
   r->whole = TRUE;
   r->nodes = c->view.in_sync;
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
-    if (((const QfsFlight *)link->data)->message->chunks != NULL)
+    if (((const QfsReplicatedWrite *)link->data)->message->chunks != NULL)
       r->whole = FALSE; /* it may bring rows of a write that was given up to nodes that were swept */
   r->busy = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunk_gc.run = r;
-  reclaim_step(c);
+  chunk_gc_step(c);
 }
 
 /* Each life adds a span to a value that is overwritten in it: with none that looks, a record would grow for ever. */
-void qfs_reclaim_note_spans(QfsCoordinator *c, GBytes *spans) {
+void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
   if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
     return;
   g_autoptr(GBytes) fewer = qfs_spans_merge(spans, QFS_SEQ(c->view.epoch, 0));
   if (qfs_spans_count(fewer) < qfs_spans_count(spans)) /* else they are all of this epoch */
-    qfs_reclaim_want(c);
+    qfs_chunk_gc_want(c);
 }
 
-void qfs_reclaim_unprove(QfsCoordinator *c) {
+void qfs_chunk_gc_unprove(QfsCoordinator *c) {
   c->chunk_gc.proven = 0;
   c->chunk_gc.proving = FALSE;
   if (c->chunk_gc.run != NULL)
     c->chunk_gc.run->whole = FALSE;
 }
 
-void qfs_reclaim_consider(QfsCoordinator *c) {
+void qfs_chunk_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
   if (c->chunk_gc.run != NULL && (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     interrupt(c);
@@ -366,5 +366,5 @@ void qfs_reclaim_consider(QfsCoordinator *c) {
   if (now_us < c->chunk_gc.at_us || BROKEN(reclaimed_by_nobody))
     qfs_wake_at(c, c->chunk_gc.at_us);
   else
-    reclaim_start(c);
+    chunk_gc_start(c);
 }

@@ -1,6 +1,6 @@
 /* tombstone_gc.c - collecting tombstones: a deleted key is forgotten when nothing older of it can be anywhere.
  *
- * A run takes place only while every node is in sync and nothing moves (qfs_purge_reason): whoever is away may
+ * A run takes place only while every node is in sync and nothing moves (qfs_tombstone_gc_reason): whoever is away may
  * hold an older version, and would bring it back. Not so who was evicted: it is wiped before it returns. It looks at tombstones that all holders have on stable
  * storage and all nodes know to be so (c->settle.told): a file that was copied before the delete then shows a
  * smaller mark and is rebuilt, never merged. Per batch, at every node: (1) what earlier operations wrote of
@@ -18,7 +18,7 @@
 
 #define RECORDS_LIMIT 256
 
-struct QfsPurge {
+struct QfsTombstoneGc {
   guint64 id;
   guint64 epoch;           /* of the view that it is for */
   guint64 up_to;           /* operations to look at */
@@ -35,10 +35,10 @@ struct QfsPurge {
   guint waiting;           /* answers */
 };
 
-static void purge_step(QfsCoordinator *c);
+static void tombstone_gc_step(QfsCoordinator *c);
 
-void qfs_purge_stop(QfsCoordinator *c) {
-  QfsPurge *p = c->tombstone_gc.run;
+void qfs_tombstone_gc_stop(QfsCoordinator *c) {
+  QfsTombstoneGc *p = c->tombstone_gc.run;
   if (p == NULL)
     return;
   c->tombstone_gc.run = NULL;
@@ -53,7 +53,7 @@ static gboolean intents_are_left(const QfsCoordinator *c) {
   return c->intents_leaving > 0 || qfs_garbage_has_intents(c);
 }
 
-typedef enum { WAIT_NOTHING, WAIT_START, WAIT_NODE, WAIT_QUORUM, WAIT_MOVE, WAIT_RENAMES, WAIT_MENDS } Wait;
+typedef enum { WAIT_NOTHING, WAIT_START, WAIT_NODE, WAIT_QUORUM, WAIT_MOVE, WAIT_RENAMES, WAIT_REPAIRS } Wait;
 
 static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
   return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) & ~qfs_evicted_away(c);
@@ -67,16 +67,16 @@ static Wait waits_for(const QfsCoordinator *c) {
   if (!c->view_stable || !c->quorum || c->blocked)
     return WAIT_QUORUM;
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
-      qfs_tidy_is_due(c) || c->view.former_nodes != 0 ||
+      qfs_strays_are_due(c) || c->view.former_nodes != 0 ||
       (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_leavers_went)))
     return WAIT_MOVE; /* nodes above N have rows until they are removed */
-  /* A run meets the bad row, and ends; and while one is under way nothing is mended. */
-  if (qfs_mends_records(c) && !BROKEN(purge_despite_bad_rows))
-    return WAIT_MENDS;
+  /* A run meets the bad row, and ends; and while one is under way nothing is repaired. */
+  if (qfs_repairs_records(c) && !BROKEN(purge_despite_bad_rows))
+    return WAIT_REPAIRS;
   return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
 }
 
-char *qfs_purge_reason(const QfsCoordinator *c) {
+char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
   switch (waits_for(c)) {
   case WAIT_NOTHING:
     return NULL;
@@ -91,13 +91,13 @@ char *qfs_purge_reason(const QfsCoordinator *c) {
     return g_strdup("data on the move");
   case WAIT_RENAMES:
     return g_strdup("the end of renames");
-  case WAIT_MENDS:
+  case WAIT_REPAIRS:
     return g_strdup("bad rows to be mended");
   }
   g_assert_not_reached();
 }
 
-gboolean qfs_purge_may_run(const QfsCoordinator *c) {
+gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c) {
   return !c->closing && waits_for(c) == WAIT_NOTHING;
 }
 
@@ -110,7 +110,7 @@ static gboolean anything_to_do(const QfsCoordinator *c) {
 
 /* ---- requests ---- */
 
-static QfsPurge *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
 }
@@ -120,11 +120,11 @@ static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessag
   guint64 id = c->tombstone_gc.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
     return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
-  qfs_purge_stop(c);
+  qfs_tombstone_gc_stop(c);
   return FALSE;
 }
 
-static void to_all(QfsCoordinator *c, QfsPurge *p, QfsMessage *message, QfsRpcDone done) {
+static void to_all(QfsCoordinator *c, QfsTombstoneGc *p, QfsMessage *message, QfsRpcDone done) {
   p->waiting = qfs_set_size(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(c->view.in_sync, i))
@@ -133,17 +133,17 @@ static void to_all(QfsCoordinator *c, QfsPurge *p, QfsMessage *message, QfsRpcDo
 }
 
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsPurge *p = tombstone_gc_of_ticket(c, data);
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
   c->tombstone_gc.removed += p->batch->len;
   c->stat.tombstones_collected += p->batch->len;
   g_clear_pointer(&p->batch, g_ptr_array_unref);
-  purge_step(c);
+  tombstone_gc_step(c);
 }
 
 static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsPurge *p = tombstone_gc_of_ticket(c, data);
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
@@ -155,7 +155,7 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 }
 
 static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsPurge *p = tombstone_gc_of_ticket(c, data);
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply))
     return;
   guint n = reply->records != NULL ? reply->records->len : 0;
@@ -188,7 +188,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     p->source = 0;
   if (p->batch->len == 0) {
     g_clear_pointer(&p->batch, g_ptr_array_unref);
-    purge_step(c);
+    tombstone_gc_step(c);
     return;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
@@ -199,12 +199,12 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   to_all(c, p, message, older_removed);
 }
 
-static void purge_end(QfsCoordinator *c, QfsPurge *p) {
+static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
   if (p->met_younger) {
     c->tombstone_gc.again = TRUE;
     c->tombstone_gc.wants_epoch = TRUE;
     c->view_dirty = TRUE;
-    qfs_purge_stop(c);
+    qfs_tombstone_gc_stop(c);
     return;
   }
   if (c->tombstone_gc.removed > 0)
@@ -214,18 +214,18 @@ static void purge_end(QfsCoordinator *c, QfsPurge *p) {
   c->tombstone_gc.removed = 0;
   if (p->forced)
     c->tombstone_gc.forced = FALSE;
-  qfs_purge_stop(c);
+  qfs_tombstone_gc_stop(c);
 }
 
-static void purge_step(QfsCoordinator *c) {
-  QfsPurge *p = c->tombstone_gc.run;
-  if (p->epoch != c->view.epoch || !qfs_purge_may_run(c)) {
-    qfs_purge_stop(c);
+static void tombstone_gc_step(QfsCoordinator *c) {
+  QfsTombstoneGc *p = c->tombstone_gc.run;
+  if (p->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
+    qfs_tombstone_gc_stop(c);
     return;
   }
   if (p->source == 0) {
     if (p->sources == 0) {
-      purge_end(c, p);
+      tombstone_gc_end(c, p);
       return;
     }
     p->source = (guint)__builtin_ctzll(p->sources) + 1;
@@ -240,10 +240,10 @@ static void purge_step(QfsCoordinator *c) {
   qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
 }
 
-static void purge_start(QfsCoordinator *c) {
+static void tombstone_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
   c->tombstone_gc.again = FALSE;
-  QfsPurge *p = g_new0(QfsPurge, 1);
+  QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
   p->id = ++ids;
   p->epoch = c->view.epoch;
   p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->settle.told;
@@ -253,14 +253,14 @@ static void purge_start(QfsCoordinator *c) {
       p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
   p->sources = c->view.in_sync;
   c->tombstone_gc.run = p;
-  purge_step(c);
+  tombstone_gc_step(c);
 }
 
-void qfs_purge_consider(QfsCoordinator *c) {
+void qfs_tombstone_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
   if (c->tombstone_gc.run != NULL && (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
-    qfs_purge_stop(c);
-  if (c->closing || (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_purge_may_run(c)))
+    qfs_tombstone_gc_stop(c);
+  if (c->closing || (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
     c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE; /* later, by schedule */
   if (c->tombstone_gc.run != NULL || c->closing)
     return;
@@ -268,23 +268,23 @@ void qfs_purge_consider(QfsCoordinator *c) {
   if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
     return; /* it is on its way */
   if (due || c->tombstone_gc.at_us == 0) {
-    c->tombstone_gc.at_us = now_us + (gint64)c->config.purge_period_s * G_USEC_PER_SEC;
+    c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
     qfs_wake_at(c, c->tombstone_gc.at_us);
   }
   if (c->tombstone_gc.forced) /* what was deleted before the command has to be settled first */
     due = c->settle.told >= c->tombstone_gc.forced_seq;
   due = due || c->tombstone_gc.again;
-  if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_purge_may_run(c))
-    purge_start(c);
+  if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
+    tombstone_gc_start(c);
 }
 
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
   c->tombstone_gc.forced = TRUE;
   c->tombstone_gc.forced_seq = c->last_seq;
-  qfs_reclaim_want(c);
+  qfs_chunk_gc_want(c);
   c->chunk_gc.at_us = 0;
   c->chunk_gc.forced = TRUE;
-  qfs_purge_stop(c); /* a run by schedule leaves what is young */
+  qfs_tombstone_gc_stop(c); /* a run by schedule leaves what is young */
   qfs_settle_dirty(c);
   request->status = QFS_OK;
   c->env->complete(c->env, request);

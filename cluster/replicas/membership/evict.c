@@ -1,7 +1,7 @@
 /* evict.c - the operator declares a node's replica lost for good.
  *
  * What an evicted node alone held is lost by decision, so nothing waits for it any more: keys whose newest
- * version may be hidden at missing nodes are blocked only while one of those is not evicted, S may shrink
+ * version may be hidden at missing nodes are blocked only while one of those is not evicted, the in-sync set may shrink
  * without it, tombstones are collected without it. The view remembers it (QFS_MARK_EVICTED), and its file is
  * wiped before it joins again, whatever it holds by then. Without a majority the decision is kept in memory,
  * counts at once, and goes into the next view.

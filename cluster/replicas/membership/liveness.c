@@ -70,7 +70,7 @@ static gint64 owes_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_u
   return MAX(qfs_rpc_oldest_us(peer, now_us), qfs_reads_oldest_us(c, peer, now_us));
 }
 
-/* Out of S because of its disk, and not back yet. */
+/* Out of the in-sync set because of its disk, and not back yet. */
 static gboolean is_slow_outsider(const QfsPeer *peer) {
   return peer->is_slow && peer->state != PEER_TRUSTED && peer->state != PEER_CLOSED;
 }
@@ -176,7 +176,7 @@ gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, g
 
 /* L2. */
 static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
-  const gboolean crowded = c->writes.bytes >= QFS_FLIGHT_BYTES_MAX || c->writes.under_way.length >= QFS_FLIGHTS_MAX;
+  const gboolean crowded = c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
   if (crowded)
     qfs_wake_at(c, now_us + CROWDED_LOOK_US);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
@@ -210,7 +210,7 @@ static gboolean would_do(const QfsCoordinator *c, QfsNodeSet present, QfsNodeSet
 
 typedef struct {
   QfsNodeSet present;
-  QfsNodeSet outside; /* of these: out of S because of their disks */
+  QfsNodeSet outside; /* of these: out of the in-sync set because of their disks */
   QfsNodeSet waiting; /* of the others: answered heartbeats, and not what they were asked */
 } Presence;
 

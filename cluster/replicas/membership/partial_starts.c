@@ -13,7 +13,7 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-static gboolean accounted_for(const QfsCoordinator *c, const QfsViewPassed *passed, guint64 hash) {
+static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed, guint64 hash) {
   g_assert(passed->n_sets <= c->view.n_unsettled); /* P1 */
   for (guint i = 0; i < passed->n_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->given_up) &&
@@ -22,9 +22,9 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsViewPassed *pass
   return TRUE;
 }
 
-guint64 qfs_passed_over(const QfsCoordinator *c, guint64 seq, guint64 hash) {
-  for (guint i = 0; i < c->view.n_passed; i++) {
-    const QfsViewPassed *passed = &c->view.passed[i];
+guint64 qfs_partial_start_voids(const QfsCoordinator *c, guint64 seq, guint64 hash) {
+  for (guint i = 0; i < c->view.n_partial_starts; i++) {
+    const QfsPartialStart *passed = &c->view.partial_starts[i];
     if (seq < passed->below && !BROKEN(passed_over_comes_back) && accounted_for(c, passed, hash))
       return passed->below;
   }
@@ -32,7 +32,7 @@ guint64 qfs_passed_over(const QfsCoordinator *c, guint64 seq, guint64 hash) {
 }
 
 /* Are all keys accounted for by `later` for which `earlier` does that? */
-static gboolean is_implied(const QfsCoordinator *c, const QfsViewPassed *earlier, const QfsViewPassed *later) {
+static gboolean is_implied(const QfsCoordinator *c, const QfsPartialStart *earlier, const QfsPartialStart *later) {
   if ((earlier->seen & ~later->seen) != 0 || (earlier->given_up & ~later->given_up) != 0)
     return FALSE;
   for (guint i = (guint)earlier->n_sets; i < later->n_sets; i++)
@@ -41,24 +41,24 @@ static gboolean is_implied(const QfsCoordinator *c, const QfsViewPassed *earlier
   return TRUE;
 }
 
-void qfs_passed_note(const QfsCoordinator *c, QfsView *view) {
-  const QfsViewPassed now = {.below = QFS_SEQ(c->first_epoch, 0),
+void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
+  const QfsPartialStart now = {.below = QFS_SEQ(c->first_epoch, 0),
                              .n_sets = c->view.n_unsettled,
                              .seen = c->seen,
                              .given_up = qfs_evicted(c)};
   guint n = 0;
-  for (guint i = 0; i < c->view.n_passed; i++)
-    if (!is_implied(c, &c->view.passed[i], &now))
-      view->passed[n++] = c->view.passed[i];
-  if (n < QFS_VIEW_PASSED_MAX)
-    view->passed[n++] = now;
+  for (guint i = 0; i < c->view.n_partial_starts; i++)
+    if (!is_implied(c, &c->view.partial_starts[i], &now))
+      view->partial_starts[n++] = c->view.partial_starts[i];
+  if (n < QFS_PARTIAL_STARTS_MAX)
+    view->partial_starts[n++] = now;
   else
     qfs_view_add_all(view); /* P2 */
-  view->n_passed = n;
+  view->n_partial_starts = n;
 }
 
-void qfs_passed_settled(const QfsCoordinator *c, QfsView *view) {
-  if (view->n_passed > 0)
+void qfs_partial_starts_settled(const QfsCoordinator *c, QfsView *view) {
+  if (view->n_partial_starts > 0)
     view->void_below = MAX(view->void_below, QFS_SEQ(c->first_epoch, 0));
-  view->n_passed = 0;
+  view->n_partial_starts = 0;
 }

@@ -13,7 +13,7 @@ typedef enum {
   PEER_OPENING,  /* started, not yet answered HELLO */
   PEER_KNOWN,    /* answered; holds nothing that counts yet */
   PEER_JOINING,  /* catching up: gets every new write, counts for nothing */
-  PEER_TRUSTED,  /* member of S and has everything that S promises */
+  PEER_TRUSTED,  /* in-sync node and has everything that the in-sync set promises */
   PEER_SUSPECT,  /* silent for too long; its process may live */
 } QfsPeerState;
 
@@ -26,9 +26,9 @@ typedef struct {
   gboolean wanted;        /* to be up: the operator did not close it */
   gboolean crashed;       /* closed by QFS_NODE_CRASH */
   gboolean evicted;       /* given up by command, until it is in sync again */
-  char *aside;            /* why what lies beside its replica was set aside; NULL: nothing does */
-  guint64 aside_process;  /* whose news of that were counted */
-  char *aside_wanted;     /* its replica is to be set aside for this reason, not emptied */
+  char *quarantine;            /* why what lies beside its replica was quarantined; NULL: nothing does */
+  guint64 quarantine_process;  /* whose news of that were counted */
+  char *quarantine_wanted;     /* its replica is to be quarantined for this reason, not emptied */
   guint unreachable_rows; /* bad ones that were not there by the name they tell */
   guint bad_rows;         /* found since it was started */
   gint64 catchup_at_us;   /* its catch-up met a bad row: again not before */
@@ -65,15 +65,15 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer);
 void qfs_peer_greet(QfsCoordinator *c, QfsPeer *peer);
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
 void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild);
-/* Takes over what the reply says of a replica that was set aside. */
-void qfs_peer_note_aside(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Takes over what the reply says of a replica that was quarantined. */
+void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Every reply passes here: QFS_IO means that the node failed. FALSE: the reply is of no use. After QFS_NO_SPACE the node is
  * there, and the caller asks again or does without. */
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* The same for who waits for this very node and asks only once: without room for it the node has failed, too. `reply` may be
+/* The same for who waits for this very node and asks only once: without space for it the node has failed, too. `reply` may be
  * NULL. */
 gboolean qfs_peer_has_done(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* Nodes that lately had no room for their marks, or to remove something, fail if the others can do without them. */
+/* Nodes that lately had no space for their marks, or to remove something, fail if the others can do without them. */
 void qfs_peers_leave_full(QfsCoordinator *c);
 
 /* ---- requests to nodes: rpc.c ---- */
@@ -120,7 +120,7 @@ gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes);
 /* Those of `silent`, which is qfs_peers_silent, that the others can't do without: what needs them fails. */
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent);
 gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing); /* the rest is no majority */
-/* There is no quorum, and would be with nodes that are present and out of S because of their disks: what needs one waits. */
+/* There is no quorum, and would be with nodes that are present and out of the in-sync set because of their disks: what needs one waits. */
 gboolean qfs_waits_for_outsiders(const QfsCoordinator *c);
 /* Is what can't be done now possible soon? A new view is being decided, or one is waited for as above. */
 gboolean qfs_is_held_up(const QfsCoordinator *c);

@@ -1,12 +1,12 @@
 /* view.c - epochs: who is in sync, remembered by a majority before it counts.
  *
- * A proposal carries a new epoch with a new in-sync set S, in two rounds as in Paxos (Lamport, "Paxos Made Simple",
+ * A proposal carries a new epoch with a new in-sync set, in two rounds as in Paxos (Lamport, "Paxos Made Simple",
  * 2001): first a majority promises the epoch, durably; only then is the view itself sent. While that is under way
- * nothing is acknowledged and nothing new is sent; when a majority of all nodes and every member of S have it on
- * stable storage it becomes the view, and what is in flight is looked at again under the new S.
+ * nothing is acknowledged and nothing new is sent; when a majority of all nodes and every in-sync node have it on
+ * stable storage it becomes the view, and what is in flight is looked at again under the new in-sync set.
  * Without the promises the view of a coordinator that died could stand at one node under the same epoch as the one
  * that the next coordinator, which did not see that node, made for itself; and so could sequence numbers.
- * S never shrinks so far that some key's base holders (H(key, B)) are all outside: then the old view
+ * The in-sync set never shrinks so far that some key's base holders are all outside: then the old view
  * stays, writes are refused, and gets go on at the trusted nodes; unless all who are missing were evicted.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -107,7 +107,7 @@ gboolean qfs_can_write(const QfsCoordinator *c) {
   return c->serving && c->view_stable && c->quorum && c->recovery == NULL;
 }
 
-/* May versions that these holders acknowledged under `set` be hidden from everybody who was seen? Any W of
+/* May versions that these holders acknowledged under `set` be hidden from everybody who was seen? Any write quorum of
  * them may have been the ones that had it. What only evicted nodes had is lost, not hidden. */
 static gboolean hides_from(const QfsViewSet *set, QfsNodeSet holders, QfsNodeSet seen, QfsNodeSet given_up) {
   QfsNodeSet missing = holders & ~seen;
@@ -188,7 +188,7 @@ static void note_phase(QfsCoordinator *c) {
   if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
     return;
   if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
-    c->phase.is_known = FALSE; /* too many changes to remember: no claims until S is whole again */
+    c->phase.is_known = FALSE; /* too many changes to remember: no claims until the in-sync set is whole again */
     return;
   }
   if (c->phase.n_sets == 0)
@@ -325,7 +325,7 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
 }
 
-/* By a majority and by all members of S. */
+/* By a majority and by all in-sync nodes. */
 static gboolean is_promised(const QfsCoordinator *c) {
   return has_proposal_majority(c, c->proposal.promised) && (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
 }
@@ -375,7 +375,7 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
   }
 }
 
-/* What is said of the nodes that are not in S. */
+/* What is said of the nodes that are not in the in-sync set. */
 static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     if (qfs_set_has(c->view.in_sync & ~view->in_sync, i))
@@ -400,20 +400,20 @@ static gboolean was_filled(const QfsCoordinator *c, QfsNodeSet nodes) {
   return FALSE;
 }
 
-static void set_tidy(QfsCoordinator *c, QfsView *view) {
+static void mark_strays(QfsCoordinator *c, QfsView *view) {
   gboolean whole = view->in_sync == qfs_set_all(view->nodes);
   if (has_other_layout(view, &c->view) || c->strays.are_expected ||
       was_filled(c, view->in_sync & ~c->view.in_sync))
-    view->tidy = 0; /* rows may have come to, or be left at, nodes that are not to own them */
-  else if (qfs_tidy_is_done(c) && whole)
-    view->tidy = QFS_TIDY_ALL;
-  else if (view->tidy == QFS_TIDY_ALL && !whole)
-    view->tidy = c->settled; /* others stand in from here on */
+    view->no_strays_up_to = 0; /* rows may have come to, or be left at, nodes that are not to own them */
+  else if (qfs_strays_are_removed(c) && whole)
+    view->no_strays_up_to = QFS_NO_STRAYS;
+  else if (view->no_strays_up_to == QFS_NO_STRAYS && !whole)
+    view->no_strays_up_to = c->settled; /* others stand in from here on */
   /* A copy of a file from before its rows were removed has them again; what it was then, its own view tells. */
   for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
     if (meta->has_view)
-      view->tidy = MIN(view->tidy, meta->view.tidy);
+      view->no_strays_up_to = MIN(view->no_strays_up_to, meta->view.no_strays_up_to);
   }
 }
 
@@ -427,7 +427,7 @@ static void drop_sets(QfsCoordinator *c, QfsView *view) {
   view->n_unsettled = 0;
   if (!all)
     add_set(view, (QfsViewSet){.nodes = c->view.in_sync, .replicas = c->view.replicas});
-  qfs_passed_settled(c, view);
+  qfs_partial_starts_settled(c, view);
 }
 
 /* Who is above N and holds nothing that is not settled will not be asked again. */
@@ -458,7 +458,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   view->in_sync = in_sync;
   view->base = base;
   set_left_marks(c, view);
-  set_tidy(c, view);
+  mark_strays(c, view);
   drop_sets(c, view);
   qfs_recovery_mark_view(c, view);
   add_set(view, (QfsViewSet){.nodes = in_sync, .replicas = replicas});
@@ -466,7 +466,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
 
   if (c->first_epoch == 0)
     c->first_epoch = view->epoch;
-  c->settle.is_running = FALSE; /* the settled mark stands still while S changes */
+  c->settle.is_running = FALSE; /* the settled mark stands still while the in-sync set changes */
   c->view_stable = FALSE;
   c->proposal.id = view->epoch;
   c->proposal.acked = 0;
@@ -496,9 +496,9 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
   return ready;
 }
 
-/* S is as it should be: is there another reason for a new view? */
+/* The in-sync set is as it should be: is there another reason for a new view? */
 static gboolean has_news(QfsCoordinator *c) {
-  gboolean fold = (c->view.n_unsettled > 1 || c->view.n_passed > 0) && !c->blocked &&
+  gboolean fold = (c->view.n_unsettled > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
                   (qfs_is_settled(c) || c->settled >= c->set_after);
   if (c->closing)
     return fold;
@@ -507,17 +507,17 @@ static gboolean has_news(QfsCoordinator *c) {
     filled = filled || (c->peer[i].state == PEER_JOINING && c->peer[i].filled &&
                         !c->peer[i].evicted &&
                         c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
-  return fold || filled || c->tombstone_gc.wants_epoch || c->strays.are_expected || qfs_tidy_is_done(c) ||
+  return fold || filled || c->tombstone_gc.wants_epoch || c->strays.are_expected || qfs_strays_are_removed(c) ||
          c->view.former_nodes != 0 || qfs_resize_marks_leavers(c) || qfs_resize_introduces(c);
 }
 
-/* Another N or K, or a base that shrinks to S. */
+/* Another N or K, or a base that shrinks to the in-sync set. */
 static gboolean propose_layout(QfsCoordinator *c) {
   QfsMoveTarget target;
   if (c->closing)
     return FALSE;
-  if (qfs_mover_is_done(c, &target)) {
-    qfs_mover_stop(c);
+  if (qfs_rebalance_is_done(c, &target)) {
+    qfs_rebalance_stop(c);
     qfs_evict_strays(c);
     qfs_view_propose_layout(c, target.set, target.set, target.nodes, target.replicas);
     return TRUE;
@@ -569,7 +569,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     }
     return;
   }
-  /* A member that returned before S could do without it becomes trusted by a view, too. */
+  /* A member that returned before the in-sync set could do without it becomes trusted by a view, too. */
   if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
       qfs_evictions_are_remembered(c)) {
     if (propose_layout(c) || !has_news(c))

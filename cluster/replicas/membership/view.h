@@ -6,14 +6,14 @@
 
 G_BEGIN_DECLS
 
-/* Looks whether S should change and whether quorum is there; starts a proposal if so. */
+/* Looks whether the in-sync set should change and whether quorum is there; starts a proposal if so. */
 void qfs_view_evaluate(QfsCoordinator *c);
 void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base);
 void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
                              guint replicas);
-/* May S shrink to `in_sync` without leaving a key with no holder that is whole? */
+/* May the in-sync set shrink to `in_sync` without leaving a key with no holder that is whole? */
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync);
-/* The mark of who is in S. One of S may know of settled operations of earlier lives of which this one, started without it,
+/* The mark of who is in the in-sync set. One of the in-sync set may know of settled operations of earlier lives of which this one, started without it,
  * did not: the others have them, by other numbers perhaps. Their marks follow, or by its word they would look like older
  * copies to the next start. */
 guint64 qfs_view_settled_by_any(const QfsCoordinator *c, QfsNodeSet in_sync);
@@ -23,10 +23,10 @@ const char *qfs_view_objection(const QfsView *view, const QfsNodeMeta *meta, gui
 /* It was emptied, and what it holds since then is sound, but not all. */
 gboolean qfs_view_is_filled(const QfsView *view, const QfsNodeMeta *meta);
 void qfs_view_update_blocked(QfsCoordinator *c);
-/* All that anybody missed is at the members of S: what is known of earlier sets does not matter any more. What they were
+/* All that anybody missed is at the in-sync nodes: what is known of earlier sets does not matter any more. What they were
  * given of that has numbers above `found_after`. */
 void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after);
-/* N and K of the view in force, and its nodes. W of K replicas acknowledge. */
+/* N and K of the view in force, and its nodes. A majority of K replicas acknowledges. */
 guint qfs_view_nodes(const QfsCoordinator *c);
 guint qfs_replicas(const QfsCoordinator *c);
 QfsNodeSet qfs_view_all(const QfsCoordinator *c);
@@ -41,7 +41,7 @@ gboolean qfs_set_was_met(const QfsViewSet *set, guint64 hash, QfsNodeSet seen);
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
 QfsNodeSet qfs_peers_alive(const QfsCoordinator *c); /* answer messages */
 gboolean qfs_can_write(const QfsCoordinator *c);
-QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash);  /* H(hash, S) */
+QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash);  /* in the in-sync set */
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash); /* an unseen newer version may exist */
 QfsNodeSet qfs_view_hidden(const QfsCoordinator *c); /* nodes that may have such versions */
 /* An unsettled set of the view; of too many to remember any node may have been a member. */
@@ -49,7 +49,7 @@ QfsViewSet qfs_view_unsettled(const QfsCoordinator *c, guint i);
 /* May the unsettled set `i` hide versions of the key, or of some key (NULL), from a start that met these nodes? */
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
                             QfsNodeSet given_up);
-/* Any W nodes may have what nobody else has, until everything is settled. */
+/* Any write quorum may have what nobody else has, until everything is settled. */
 void qfs_view_add_all(QfsView *view);
 void qfs_view_suspect_all(QfsCoordinator *c);
 
@@ -57,9 +57,9 @@ void qfs_view_suspect_all(QfsCoordinator *c);
 
 /* 0: nothing is known that speaks against operation `seq` on the key; else the number from which on operations are of lives
  * that began without it. */
-guint64 qfs_passed_over(const QfsCoordinator *c, guint64 seq, guint64 hash);
-void qfs_passed_note(const QfsCoordinator *c, QfsView *view); /* this life has begun without whom it did not meet */
-void qfs_passed_settled(const QfsCoordinator *c, QfsView *view); /* all of before this life is */
+guint64 qfs_partial_start_voids(const QfsCoordinator *c, guint64 seq, guint64 hash);
+void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view); /* this life has begun without whom it did not meet */
+void qfs_partial_starts_settled(const QfsCoordinator *c, QfsView *view); /* all of before this life is */
 
 /* ---- settling: settle.c ---- */
 
@@ -81,7 +81,7 @@ guint64 qfs_next_number(QfsCoordinator *c);
 
 /* ---- what a start needs to know of that, whoever is missing: rest.c ---- */
 
-gboolean qfs_is_at_rest(const QfsCoordinator *c); /* all is settled, and the members of S know that */
+gboolean qfs_is_at_rest(const QfsCoordinator *c); /* all is settled, and the in-sync nodes know that */
 gboolean qfs_may_rest(const QfsCoordinator *c);
 /* An operation has begun, with the number c->last_seq. */
 void qfs_rest_end(QfsCoordinator *c, gboolean durable);

@@ -7,13 +7,13 @@
 #include "storage/broken.h"
 
 /* Disk space that only deletes and bookkeeping may use. */
-#define ROOM_RESERVE (4u << 20)
+#define SPACE_RESERVE (4u << 20)
 /* ... that copies which others have already leave. */
-#define OVERDUE_RESERVE (ROOM_RESERVE / 8)
+#define OVERDUE_RESERVE (SPACE_RESERVE / 8)
 #define LONGEST_WRITE (1u << 20) /* what the kernel sends at once */
-/* What is written at most before the disk is asked again: this, or, if that is more, so small a part of the room. */
-#define ROOM_STEP (1u << 20)
-#define ROOM_PART 1024
+/* What is written at most before the disk is asked again: this, or, if that is more, so small a part of the space. */
+#define SPACE_STEP (1u << 20)
+#define SPACE_PART 1024
 
 QfsNode *qfs_node_new(QfsEnv *env, guint number, guint64 incarnation, QfsReplica *replica,
                       GError **error) {
@@ -44,14 +44,14 @@ void qfs_node_free(QfsNode *node) {
   qfs_replica_close(node->replica);
   g_array_unref(node->drops);
   g_free(node->failure);
-  g_free(node->aside);
+  g_free(node->quarantine);
   g_free(node);
 }
 
-void qfs_node_note_aside(QfsNode *node, const char *reason, gboolean is_new) {
-  g_free(node->aside);
-  node->aside = g_strdup(reason);
-  node->is_aside_new = is_new;
+void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new) {
+  g_free(node->quarantine);
+  node->quarantine = g_strdup(reason);
+  node->is_quarantine_new = is_new;
 }
 
 QfsFileWatch *qfs_node_watch(const QfsNode *node) {
@@ -75,14 +75,14 @@ static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
   return epoch < node->next.promised_epoch && !BROKEN(stale_epoch_accepted);
 }
 
-/* Does the request bring something that takes room to stay? Deletes, views, marks and the ends of batches
- * must work on a full disk, or nothing could make room. */
+/* Does the request bring something that takes space to stay? Deletes, views, marks and the ends of batches
+ * must work on a full disk, or nothing could make space. */
 static gboolean brings_data(const QfsMessage *request) {
-  if (request->makes_room)
+  if (request->makes_space)
     return FALSE;
   if (request->type == QFS_MESSAGE_CHUNKS)
     return TRUE;
-  if (request->type == QFS_MESSAGE_MEND && request->print == 0)
+  if (request->type == QFS_MESSAGE_REPAIR && request->print == 0)
     return TRUE;
   if (request->type != QFS_MESSAGE_APPLY && request->type != QFS_MESSAGE_INTENT)
     return FALSE;
@@ -98,53 +98,53 @@ static guint sharers(const QfsNode *node) {
 }
 
 /* What a byte of payload may take: once in the log, once in the file, and a quarter more for pages that are not full.
- * (Where there is little room there is no redo log.) */
-static guint64 room_of_copy(guint64 payload) { return payload * 5 / 2; }
+ * (Where there is little space there is no redo log.) */
+static guint64 space_of_copy(guint64 payload) { return payload * 5 / 2; }
 
 static guint replicas_of(const QfsNode *node) { return node->next.has_view ? node->next.view.replicas : 5; }
 
 /* For each of the K copies, which may be on this very disk. */
-static guint64 room_needed(const QfsNode *node, const QfsMessage *request) {
-  return room_of_copy(qfs_message_size(request)) * replicas_of(node);
+static guint64 space_needed(const QfsNode *node, const QfsMessage *request) {
+  return space_of_copy(qfs_message_size(request)) * replicas_of(node);
 }
 
 /* What may be written. What so many files are yet to grow by is taken already: else the logs could not be moved once the
  * disk is full, and what is deleted then would never be free. */
-static guint64 room_left(const QfsReplicaStats *stats, guint files) {
+static guint64 space_left(const QfsReplicaStats *stats, guint files) {
   const guint64 all = stats->disk_free + stats->reusable, taken = stats->owed * files;
   return all > taken ? all - taken : 0;
 }
 
 gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files) {
-  return stats->disk_total != 0 && (room_left(stats, files) < ROOM_RESERVE + ROOM_RESERVE / 8 || stats->disk_free < ROOM_RESERVE / 4);
+  return stats->disk_total != 0 && (space_left(stats, files) < SPACE_RESERVE + SPACE_RESERVE / 8 || stats->disk_free < SPACE_RESERVE / 4);
 }
 
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas) {
-  return stats->disk_total != 0 && room_left(stats, files) < ROOM_RESERVE + 2 * room_of_copy(LONGEST_WRITE) * replicas;
+  return stats->disk_total != 0 && space_left(stats, files) < SPACE_RESERVE + 2 * space_of_copy(LONGEST_WRITE) * replicas;
 }
 
-gboolean qfs_node_stats_have_room(const QfsReplicaStats *stats, gsize payload, guint replicas, guint files) {
-  const guint64 copy = room_of_copy(payload);
+gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas, guint files) {
+  const guint64 copy = space_of_copy(payload);
   return stats->disk_total == 0 ||
-         (room_left(stats, files) >= ROOM_RESERVE + copy * replicas && stats->disk_free >= ROOM_RESERVE / 4 + copy);
+         (space_left(stats, files) >= SPACE_RESERVE + copy * replicas && stats->disk_free >= SPACE_RESERVE / 4 + copy);
 }
 
 static gboolean is_full(const QfsNode *node, const QfsMessage *request, const QfsReplicaStats *stats) {
-  const guint64 copy = room_of_copy(qfs_message_size(request));
+  const guint64 copy = space_of_copy(qfs_message_size(request));
   if (request->is_overdue)
-    return room_left(stats, 1) < OVERDUE_RESERVE + copy || stats->disk_free < OVERDUE_RESERVE + copy / 2;
-  return !qfs_node_stats_have_room(stats, qfs_message_size(request), replicas_of(node), sharers(node));
+    return space_left(stats, 1) < OVERDUE_RESERVE + copy || stats->disk_free < OVERDUE_RESERVE + copy / 2;
+  return !qfs_node_stats_have_space(stats, qfs_message_size(request), replicas_of(node), sharers(node));
 }
 
 /* Refuses before anything is written while a reserve is left: nodes that share a disk then refuse nearly alike, so that
- * mostly a write is refused as a whole. But one of them may have room in its own file that another has not: for the
+ * mostly a write is refused as a whole. But one of them may have space in its own file that another has not: for the
  * copy that this other one owes then (is_overdue) a part of the reserve is kept free, whatever the files can take: else it
  * would be given up, and could not catch up either.
  * The disk is asked again after every few writes. */
-static gboolean has_room(QfsNode *node, const QfsMessage *request, GError **error) {
-  const guint64 needed = room_needed(node, request);
-  if (node->room >= ROOM_RESERVE + needed) {
-    node->room -= needed;
+static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **error) {
+  const guint64 needed = space_needed(node, request);
+  if (node->space >= SPACE_RESERVE + needed) {
+    node->space -= needed;
     return TRUE;
   }
   QfsReplicaStats stats;
@@ -152,8 +152,8 @@ static gboolean has_room(QfsNode *node, const QfsMessage *request, GError **erro
     return FALSE;
   if (stats.disk_total == 0)
     return TRUE;
-  if (is_full(node, request, &stats) && node->replica->ops->discard_aside(node->replica)) {
-    g_clear_pointer(&node->aside, g_free);
+  if (is_full(node, request, &stats) && node->replica->ops->discard_quarantine(node->replica)) {
+    g_clear_pointer(&node->quarantine, g_free);
     if (!node->replica->ops->stats(node->replica, &stats, error))
       return FALSE;
   }
@@ -163,8 +163,8 @@ static gboolean has_room(QfsNode *node, const QfsMessage *request, GError **erro
     return FALSE;
   }
   /* What is spent before the next look: little of what is there, for others may spend it too. */
-  const guint64 room = room_left(&stats, sharers(node));
-  node->room = ROOM_RESERVE + MIN((room - MIN(room, ROOM_RESERVE)) / 16, MAX(ROOM_STEP, room / ROOM_PART));
+  const guint64 space = space_left(&stats, sharers(node));
+  node->space = SPACE_RESERVE + MIN((space - MIN(space, SPACE_RESERVE)) / 16, MAX(SPACE_STEP, space / SPACE_PART));
   return TRUE;
 }
 
@@ -188,7 +188,7 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE, "the disk was full");
     return FALSE;
   }
-  if (brings_data(request) && !has_room(node, request, error))
+  if (brings_data(request) && !has_space(node, request, error))
     return FALSE;
   if (qfs_node_writes(request)) {
     if (!node->in_transaction && !node->replica->ops->begin(node->replica, error))
@@ -283,7 +283,7 @@ static gboolean refuse_bad_row(QfsNode *node, const QfsMessage *request, const G
   return TRUE;
 }
 
-/* The log takes room itself, and the file is yet to grow by what is in it: before anything is refused the log is moved into the
+/* The log takes space itself, and the file is yet to grow by what is in it: before anything is refused the log is moved into the
  * file. */
 static gboolean attempt_with_short_log(QfsNode *node, QfsMessage *request, GPtrArray *replies, GError **error) {
   if (node->failure != NULL || !is_no_space(*error) || !node->replica->ops->checkpoint(node->replica, TRUE, NULL))

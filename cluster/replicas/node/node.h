@@ -31,9 +31,9 @@ QfsNode *qfs_node_new(QfsEnv *env, guint node, guint64 incarnation, QfsReplica *
                       GError **error);
 void qfs_node_free(QfsNode *node); /* closes the replica; accepts NULL */
 
-/* What lies beside the replica was set aside for this reason (NULL: nothing does); told in the answer to HELLO.
+/* What lies beside the replica was quarantined for this reason (NULL: nothing does); told in the answer to HELLO.
  * is_new: since the node was asked to start. */
-void qfs_node_note_aside(QfsNode *node, const char *reason, gboolean is_new);
+void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new);
 /* The file that it uses; NULL: not known. */
 QfsFileWatch *qfs_node_watch(const QfsNode *node);
 /* As last committed; borrowed. NULL: the node has failed. */
@@ -48,7 +48,7 @@ gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files);
 /* Are the longest writes refused, or will they be after one more? */
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas);
 /* Would a node with these figures take so many bytes? `replicas` copies and so many files may be on its disk. */
-gboolean qfs_node_stats_have_room(const QfsReplicaStats *stats, gsize payload, guint replicas, guint files);
+gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas, guint files);
 /* Idle work: moves the log into the file, a bounded step of object dropping. TRUE: more is to be
  * done. */
 gboolean qfs_node_idle(QfsNode *node);

@@ -19,9 +19,9 @@ struct QfsNode {
   QfsReplica *replica;
   QfsNodeMeta meta; /* as last committed */
   QfsFileWatch *watch; /* the replica's; or NULL */
-  char *aside;      /* why what lies beside the replica was set aside; NULL: nothing does */
-  gboolean is_aside_new; /* ... by this process */
-  guint64 room;     /* bytes that may be written before the disk is asked again */
+  char *quarantine;      /* why what lies beside the replica was quarantined; NULL: nothing does */
+  gboolean is_quarantine_new; /* ... by this process */
+  guint64 space;     /* bytes that may be written before the disk is asked again */
   gboolean is_tight; /* the disk was full: the log is to be moved and given back */
   gboolean corrupt; /* the failure was damage to what is stored */
   char *failure;    /* N3: why everything is refused; NULL while usable */

@@ -22,15 +22,15 @@ static void raise_marks(QfsNode *node, const QfsMessage *request, QfsMessage *re
   reply->durable = node->durable;
 }
 
-static void tell_aside(const QfsNode *node, QfsMessage *reply) {
-  reply->aside = g_strdup(node->aside);
-  reply->more = node->is_aside_new;
+static void tell_quarantine(const QfsNode *node, QfsMessage *reply) {
+  reply->quarantine = g_strdup(node->quarantine);
+  reply->more = node->is_quarantine_new;
 }
 
 static gboolean serve_hello(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                             GError **error) {
   reply->meta = g_memdup2(&node->next, sizeof node->next);
-  tell_aside(node, reply);
+  tell_quarantine(node, reply);
   return node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
@@ -78,7 +78,7 @@ static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  tell_aside(node, reply);
+  tell_quarantine(node, reply);
   /* A repeated request must not take away what came after the first. */
   if (node->next_wiped == request->incarnation && !BROKEN(wipe_repeated)) {
     reply->id = node->next.wiped;
@@ -267,14 +267,14 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
   return FALSE;
 }
 
-static gboolean serve_mend(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
+static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
   const QfsChunk *chunk = first_chunk(request->chunks);
   if (chunk != NULL)
-    return node->replica->ops->chunk_mend(node->replica, chunk, request->print,
+    return node->replica->ops->chunk_repair(node->replica, chunk, request->print,
                                           chunk->data != NULL || request->force ? chunk : NULL, &reply->more, error);
   const QfsRecord *record = request->records->len > 0 ? g_ptr_array_index(request->records, 0) : NULL;
-  return node->replica->ops->record_mend(node->replica, request->key, request->print, record,
+  return node->replica->ops->record_repair(node->replica, request->key, request->print, record,
                                          &reply->more, error);
 }
 
@@ -429,7 +429,7 @@ static const struct {
     [QFS_MESSAGE_OBJECT_RECORDS] = {serve_object_records, FALSE},
     [QFS_MESSAGE_PING] = {serve_ping, FALSE},
     [QFS_MESSAGE_INSPECT] = {serve_inspect, FALSE},
-    [QFS_MESSAGE_MEND] = {serve_mend, TRUE},
+    [QFS_MESSAGE_REPAIR] = {serve_repair, TRUE},
     [QFS_MESSAGE_VERIFY] = {serve_verify, FALSE},
     [QFS_MESSAGE_DIGEST] = {serve_digest, FALSE},
     [QFS_MESSAGE_DIGEST_CHUNKS] = {serve_digest_chunks, FALSE},

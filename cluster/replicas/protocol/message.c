@@ -34,7 +34,7 @@ QfsMessage *qfs_message_copy(const QfsMessage *message, guint node) {
   QfsMessage *copy = g_slice_dup(QfsMessage, message);
   copy->node = node;
   copy->reason = g_strdup(message->reason);
-  copy->aside = g_strdup(message->aside);
+  copy->quarantine = g_strdup(message->quarantine);
   copy->until = g_strdup(message->until);
   copy->digests = array_ref(message->digests);
   copy->bad_rows = array_ref(message->bad_rows);
@@ -52,7 +52,7 @@ void qfs_message_free(QfsMessage *message) {
   if (message == NULL)
     return;
   g_free(message->reason);
-  g_free(message->aside);
+  g_free(message->quarantine);
   g_free(message->until);
   g_clear_pointer(&message->digests, g_ptr_array_unref);
   g_clear_pointer(&message->bad_rows, g_ptr_array_unref);

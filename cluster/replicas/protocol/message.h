@@ -34,7 +34,7 @@ typedef enum {
   QFS_MESSAGE_REMOVE,       /* key, records[0]: the row goes if it is this version, records[1] (or none)
                              * takes its place (node not in sync) */
   QFS_MESSAGE_WIPE,         /* everything but the metadata goes; mark becomes 0; once per incarnation -> id: epoch.
-                             * With `aside` the replica is set aside for that reason, not emptied */
+                             * With `quarantine` the replica is quarantined for that reason, not emptied */
   QFS_MESSAGE_SCAN_TOMBSTONES, /* as SCAN_RECORDS, of tombstones only */
   QFS_MESSAGE_PURGE,        /* records (tombstones), after_seq: what is older than they, of operations up to
                              * after_seq, goes; with `force` the tombstones themselves, too */
@@ -43,7 +43,7 @@ typedef enum {
   QFS_MESSAGE_PING,         /* -> stats */
   QFS_MESSAGE_INSPECT,      /* key -> records[0] or none; or print and bad, if the row is bad; with chunks[0] the same
                              * of exactly that chunk row */
-  QFS_MESSAGE_MEND,         /* key, print, records[0] or none: takes the place of the bad row that looks so -> more: it
+  QFS_MESSAGE_REPAIR,         /* key, print, records[0] or none: takes the place of the bad row that looks so -> more: it
                              * did; with chunks[0] (data NULL: none, with `force`: lost) the same of that chunk row, and
                              * without a print it takes the place if there is no such row */
   QFS_MESSAGE_VERIFY,       /* chunks[0] or none, limit: reads and verifies the chunk rows after it -> chunks[0]: the
@@ -74,8 +74,8 @@ typedef struct {
   guint node;               /* the node's end of the link, from 1 */
   guint64 incarnation;      /* of the node: replies of an earlier one are dropped */
   guint64 epoch;            /* requests: refused with QFS_STALE when older than the node's promise */
-  gboolean makes_room;      /* APPLY: its record takes the place of a longer value, and is stored like a delete also where a disk is full */
-  gboolean is_overdue;      /* requests: others have what it brings, or its chunks are stored: it may use room that is kept for that */
+  gboolean makes_space;      /* APPLY: its record takes the place of a longer value, and is stored like a delete also where a disk is full */
+  gboolean is_overdue;      /* requests: others have what it brings, or its chunks are stored: it may use space that is kept for that */
   gboolean of_epoch;        /* ... and never sent in a later one: what it does there is for nodes as this view sees them */
   guint64 cookie;           /* pairs request and reply; 0: no reply wanted */
   QfsStatus status;         /* replies: QFS_OK, QFS_STALE (older epoch), QFS_IO, QFS_NO_SPACE */
@@ -83,7 +83,7 @@ typedef struct {
 
   gboolean repeated;        /* replies: the request was sent more than once, an earlier one may have worked */
   gboolean corrupt;         /* replies with QFS_IO: what is stored there is damaged */
-  char *aside;              /* why what lies beside the replica was set aside; NULL: nothing does */
+  char *quarantine;              /* why what lies beside the replica was quarantined; NULL: nothing does */
   QfsBadRow *bad;           /* replies with QFS_IO: only this row is, and the request changed nothing; or NULL */
   GPtrArray *digests;       /* QfsDigest: range_digest.h */
   GPtrArray *bad_rows;      /* QfsBadRow */

@@ -19,9 +19,9 @@ static inline QfsNodeSet qfs_set_all(guint nodes) {
   return nodes == 64 ? ~G_GUINT64_CONSTANT(0) : (G_GUINT64_CONSTANT(1) << nodes) - 1;
 }
 
-/* H(hash, among): the first `replicas` nodes of `among` in the rendezvous order of `hash`; all of
+/* Holders: the first `replicas` nodes of `among` in the rendezvous order of `hash`; all of
  * `among` when it has fewer. */
 QfsNodeSet qfs_placement_holders(guint64 hash, QfsNodeSet among, guint replicas);
 
-/* Writes the nodes of `among` in rendezvous order to `out` (room for QFS_NODES_MAX); returns how many. */
+/* Writes the nodes of `among` in rendezvous order to `out` (space for QFS_NODES_MAX); returns how many. */
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);

@@ -1,19 +1,19 @@
 /* rebalance.c - gives nodes what they will have to hold, before anybody relies on it.
  *
- * A move has a target: a set T within S, and K'. Everything goes to H(key, T, K') while H(key, S, K) stays in
+ * A move has a target: a part of the in-sync set, and a number of replicas. Everything goes to the target's holders while the present placement stays in
  * charge: writes on their way go to both and count as complete only with both (replicated_write.c), and what was there
- * before is copied in pages by the first of those who certainly have it, H(key, B, K) within S. When the
- * copies are durable one view switches to S = B = T and K'. Two reasons to move:
+ * before is copied in pages by the first of those who certainly have it, the base holders that are in sync. When the
+ * copies are durable one view switches to the target, as in-sync set and base set. Two reasons to move:
  *
- *   Taking over. S has become smaller than B: T = S, K' = K. Done only where K-1 is less than the minority of N
+ *   Taking over. The in-sync set has become smaller than the base set: it is the target, with as many replicas. Done only where K-1 is less than the minority of N
  *   that may fail one after another: with more replicas every key keeps a holder anyway; and for nodes that
  *   were evicted (evict.c).
- *   Another K, or a smaller N (resize.c): T = S without the nodes that are to go.
+ *   Another K, or a smaller N (resize.c): the target is the in-sync set without the nodes that are to go.
  *
- * A change of S begins the move anew. Nothing of a move is remembered over a restart but what was copied: a
+ * A change of the in-sync set begins the move anew. Nothing of a move is remembered over a restart but what was copied: a
  * node that has a row already writes nothing. Rows that turn out to be in the wrong place are removed later
- * (remove_strays.c), which is why the view must not call the nodes tidy before a move begins.
- * Cost: a scan of every node of S, and the copies.
+ * (remove_strays.c), which is why the view must say that there may be strays before a move begins.
+ * Cost: a scan of every in-sync node, and the copies.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -22,65 +22,65 @@
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
 
-struct QfsMover {
+struct QfsRebalance {
   guint64 id;
   QfsMoveTarget target;
-  QfsNodeSet set, sources; /* S, and those of it that are still to be scanned */
+  QfsNodeSet set, sources; /* The in-sync set, and those of it that are still to be scanned */
   guint source;
   gboolean records;        /* chunks come first */
   gboolean more, done;
   guint64 at_seq;
   char *at_key;
   QfsChunk *at_chunk;
-  GPtrArray *held[QFS_NODES_MAX + 1]; /* for each node, or NULL: deferred_copies.c */
+  GPtrArray *deferred[QFS_NODES_MAX + 1]; /* for each node, or NULL: deferred_copies.c */
   guint left;
   guint64 round;           /* of settling that makes the copies durable */
 };
 
-static void mover_step(QfsCoordinator *c);
+static void rebalance_step(QfsCoordinator *c);
 static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
-void qfs_mover_stop(QfsCoordinator *c) {
-  QfsMover *r = c->rebalance.run;
+void qfs_rebalance_stop(QfsCoordinator *c) {
+  QfsRebalance *r = c->rebalance.run;
   if (r == NULL)
     return;
   c->rebalance.run = NULL;
-  c->joiner_lost = c->view_dirty = TRUE; /* flights waited for holders that are not to come */
+  c->joiner_lost = c->view_dirty = TRUE; /* writes waited for holders that are not to come */
   g_free(r->at_key);
   qfs_chunk_free(r->at_chunk);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     if (!BROKEN(copy_goes_on_after_move))
       qfs_rpc_leave_in_epoch(&c->peer[i], given);
-    if (r->held[i] != NULL)
-      g_ptr_array_unref(r->held[i]);
+    if (r->deferred[i] != NULL)
+      g_ptr_array_unref(r->deferred[i]);
   }
   g_free(r);
 }
 
 /* The move that a callback belongs to, or NULL. Frees `data`. */
-static QfsMover *rebalance_of_ticket(QfsCoordinator *c, gpointer data) {
+static QfsRebalance *rebalance_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   return c->rebalance.run != NULL && c->rebalance.run->id == id ? c->rebalance.run : NULL;
 }
 
 /* The nodes that lack what `source` is to give them. */
-static QfsNodeSet takers(QfsCoordinator *c, const QfsMover *r, guint64 hash) {
+static QfsNodeSet takers(QfsCoordinator *c, const QfsRebalance *r, guint64 hash) {
   if (qfs_is_lost(c, hash)) /* the newest that anybody happens to have */
-    return qfs_mover_holders(c, hash) & ~QFS_NODE_BIT(r->source);
+    return qfs_rebalance_holders(c, hash) & ~QFS_NODE_BIT(r->source);
   QfsNodeSet have = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & r->set;
   if (qfs_pick(c, hash, have) != r->source)
     return 0;
-  return BROKEN(rebase_copies_nothing) ? 0 : qfs_mover_holders(c, hash) & ~have;
+  return BROKEN(rebase_copies_nothing) ? 0 : qfs_rebalance_holders(c, hash) & ~have;
 }
 
-QfsNodeSet qfs_mover_holders(const QfsCoordinator *c, guint64 hash) {
-  const QfsMover *r = c->rebalance.run;
+QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash) {
+  const QfsRebalance *r = c->rebalance.run;
   return r != NULL ? qfs_placement_holders(hash, r->target.set, r->target.replicas) : 0;
 }
 
-/* Not at once: what stopped it may be a bad row, which is mended when all is settled, and a move keeps that from ending. */
+/* Not at once: what stopped it may be a bad row, which is repaired when all is settled, and a move keeps that from ending. */
 static void begin_later(QfsCoordinator *c) {
-  qfs_mover_stop(c);
+  qfs_rebalance_stop(c);
   c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
   qfs_wake_at(c, c->rebalance.at_us);
 }
@@ -94,9 +94,9 @@ static gboolean rebalance_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *
 }
 
 static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsMover *r = rebalance_of_ticket(c, data);
+  QfsRebalance *r = rebalance_of_ticket(c, data);
   if (r != NULL && rebalance_accepts(c, peer, reply) && --r->left == 0)
-    mover_step(c);
+    rebalance_step(c);
 }
 
 /* A value whose chunks are lost: TRUE, and it is not to be spread. What else is known of its key stays known. */
@@ -107,7 +107,7 @@ static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
 static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
   const QfsStatus status = request->status;
   const char *key = request->key;
-  QfsMover *r = c->rebalance.run;
+  QfsRebalance *r = c->rebalance.run;
   if (status == QFS_OK) {
     c->stat.lost_values++;
     g_autofree char *path = qfs_key_path(c, key);
@@ -120,12 +120,12 @@ static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpo
   if (status != QFS_OK) { /* the whole round again */
     begin_later(c);
   } else if (--r->left == 0) {
-    mover_step(c);
+    rebalance_step(c);
   }
 }
 
 /* FALSE: the move ended meanwhile. */
-static gboolean remove_lost(QfsCoordinator *c, QfsMover *r, GPtrArray *records) {
+static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *records) {
   guint64 id = r->id;
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
@@ -154,7 +154,7 @@ static QfsRecord *what_to_give(QfsCoordinator *c, QfsRecord *record) {
   return tombstone;
 }
 
-static void give(QfsCoordinator *c, QfsMover *r, QfsMessage **messages, GPtrArray *lost) {
+static void give(QfsCoordinator *c, QfsRebalance *r, QfsMessage **messages, GPtrArray *lost) {
   r->left = 1;
   if (!remove_lost(c, r, lost)) {
     for (guint i = 1; i <= c->n_peers; i++)
@@ -168,27 +168,27 @@ static void give(QfsCoordinator *c, QfsMover *r, QfsMessage **messages, GPtrArra
       qfs_rpc_send(c, &c->peer[i], messages[i], given, qfs_ticket_new(r->id));
     }
   if (--r->left == 0)
-    mover_step(c);
+    rebalance_step(c);
 }
 
 /* TRUE: not yet. */
-static gboolean hold(QfsCoordinator *c, QfsMover *r, guint node, QfsRecord *record) {
-  if (r->held[node] == NULL)
-    r->held[node] = qfs_records_new();
-  return qfs_held_add(c, r->held[node], node, record);
+static gboolean hold(QfsCoordinator *c, QfsRebalance *r, guint node, QfsRecord *record) {
+  if (r->deferred[node] == NULL)
+    r->deferred[node] = qfs_records_new();
+  return qfs_deferred_add(c, r->deferred[node], node, record);
 }
 
-static gboolean has_held(const QfsMover *r) {
+static gboolean has_held(const QfsRebalance *r) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (r->held[i] != NULL && r->held[i]->len > 0)
+    if (r->deferred[i] != NULL && r->deferred[i]->len > 0)
       return TRUE;
   return FALSE;
 }
 
-static void give_held(QfsCoordinator *c, QfsMover *r) {
+static void give_held(QfsCoordinator *c, QfsRebalance *r) {
   r->left = 0;
   for (guint i = 1; i <= c->n_peers; i++) {
-    GPtrArray *ready = r->held[i] != NULL ? qfs_held_take(c, r->held[i], i) : NULL;
+    GPtrArray *ready = r->deferred[i] != NULL ? qfs_deferred_take(c, r->deferred[i], i) : NULL;
     if (ready == NULL)
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, i);
@@ -200,7 +200,7 @@ static void give_held(QfsCoordinator *c, QfsMover *r) {
 }
 
 static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsMover *r = rebalance_of_ticket(c, data);
+  QfsRebalance *r = rebalance_of_ticket(c, data);
   if (r == NULL || !rebalance_accepts(c, peer, reply))
     return;
   QfsMessage *messages[QFS_NODES_MAX + 1] = {NULL};
@@ -254,7 +254,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   give(c, r, messages, lost);
 }
 
-static void next_source(QfsMover *r) {
+static void next_source(QfsRebalance *r) {
   if (r->sources == 0 && !r->records) {
     r->records = TRUE;
     r->sources = r->set;
@@ -266,8 +266,8 @@ static void next_source(QfsMover *r) {
   g_clear_pointer(&r->at_chunk, qfs_chunk_free);
 }
 
-static void mover_step(QfsCoordinator *c) {
-  QfsMover *r = c->rebalance.run;
+static void rebalance_step(QfsCoordinator *c) {
+  QfsRebalance *r = c->rebalance.run;
   if (!r->more)
     next_source(r);
   if (r->source == 0 && has_held(r)) {
@@ -317,21 +317,21 @@ static gboolean same_target(const QfsMoveTarget *a, const QfsMoveTarget *b) {
   return a->set == b->set && a->nodes == b->nodes && a->replicas == b->replicas;
 }
 
-gboolean qfs_mover_is_due(const QfsCoordinator *c) {
+gboolean qfs_rebalance_is_due(const QfsCoordinator *c) {
   QfsMoveTarget target;
   return find_target(c, &target);
 }
 
-gboolean qfs_mover_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
-  const QfsMover *r = c->rebalance.run;
+gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
+  const QfsRebalance *r = c->rebalance.run;
   if (r == NULL || !r->done || r->set != c->view.in_sync || c->settle.done < r->round)
     return FALSE;
   *out_target = r->target;
   return TRUE;
 }
 
-guint qfs_mover_progress(const QfsCoordinator *c) {
-  const QfsMover *r = c->rebalance.run;
+guint qfs_rebalance_progress(const QfsCoordinator *c) {
+  const QfsRebalance *r = c->rebalance.run;
   if (r == NULL)
     return 0;
   if (r->done)
@@ -351,7 +351,7 @@ static gboolean may_begin(QfsCoordinator *c) {
     known &= c->view.base & ~qfs_evicted(c);
   if ((c->view.in_sync & ~trusted) != 0 || qfs_peers_in(c, PEER_JOINING) != 0 ||
       ((known & qfs_view_all(c)) != 0 && !qfs_has_lost(c)))
-    return FALSE; /* who is coming is waited for: its coming changes S; but see catchup.c on lost keys */
+    return FALSE; /* who is coming is waited for: its coming changes the in-sync set; but see catchup.c on lost keys */
   gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (c->peer[i].state == PEER_OPENING && now_us - c->peer[i].opening_since_us < patience_us) {
@@ -365,7 +365,7 @@ static gboolean may_begin(QfsCoordinator *c) {
   }
   /* A crash must not leave rows in wrong places that nobody knows of; and a late copy of what removed rows from
    * other nodes than the owners must not take what is given to these now. */
-  if (c->view.tidy != 0 || c->strays.removing_epoch == c->view.epoch) {
+  if (c->view.no_strays_up_to != 0 || c->strays.removing_epoch == c->view.epoch) {
     c->strays.are_expected = c->view_dirty = TRUE;
     return FALSE;
   }
@@ -374,7 +374,7 @@ static gboolean may_begin(QfsCoordinator *c) {
 
 static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   static guint64 ids; /* only compared for equality */
-  QfsMover *r = g_new0(QfsMover, 1);
+  QfsRebalance *r = g_new0(QfsRebalance, 1);
   r->id = ++ids;
   r->target = *target;
   r->set = r->sources = c->view.in_sync;
@@ -384,23 +384,23 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
             target->replicas);
   else
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the nodes that are up take over from those that are away");
-  qfs_flights_revive(c); /* what is not settled yet goes to the coming holders, too */
-  qfs_flights_dispatch(c);
+  qfs_writes_revive(c); /* what is not settled yet goes to the coming holders, too */
+  qfs_writes_dispatch(c);
   if (BROKEN(resize_switch_without_move))
     r->done = TRUE;
   else if (c->rebalance.run == r)
-    mover_step(c);
+    rebalance_step(c);
 }
 
-void qfs_mover_consider(QfsCoordinator *c) {
+void qfs_rebalance_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
   gboolean due = find_target(c, &target);
-  const QfsMover *r = c->rebalance.run;
+  const QfsRebalance *r = c->rebalance.run;
   if (r != NULL &&
       (r->set != c->view.in_sync || c->recovery != NULL ||
        (due ? !same_target(&r->target, &target) : !r->done)) &&
       !BROKEN(mover_goes_on))
-    qfs_mover_stop(c);
+    qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_held(r))
     give_held(c, c->rebalance.run);
   if (c->rebalance.run == NULL && due && may_begin(c))

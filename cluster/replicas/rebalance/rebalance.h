@@ -6,18 +6,18 @@
 
 G_BEGIN_DECLS
 
-/* Where a move leads: S = B = set, with this N and K. */
+/* Where a move leads: `set` becomes the in-sync set and the base set, with this N and K. */
 typedef struct {
   QfsNodeSet set;
   guint nodes, replicas;
 } QfsMoveTarget;
 
-void qfs_mover_consider(QfsCoordinator *c);
-void qfs_mover_stop(QfsCoordinator *c);
-gboolean qfs_mover_is_due(const QfsCoordinator *c);  /* to be done or under way */
-gboolean qfs_mover_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target); /* the view may switch */
-guint qfs_mover_progress(const QfsCoordinator *c);
-QfsNodeSet qfs_mover_holders(const QfsCoordinator *c, guint64 hash); /* who is to hold it; 0: no move */
+void qfs_rebalance_consider(QfsCoordinator *c);
+void qfs_rebalance_stop(QfsCoordinator *c);
+gboolean qfs_rebalance_is_due(const QfsCoordinator *c);  /* to be done or under way */
+gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target); /* the view may switch */
+guint qfs_rebalance_progress(const QfsCoordinator *c);
+QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash); /* who is to hold it; 0: no move */
 
 void qfs_resize_consider(QfsCoordinator *c);
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
@@ -30,10 +30,10 @@ guint qfs_resize_progress(const QfsCoordinator *c);
 /* What it waits for, newly allocated; NULL: it goes on. */
 char *qfs_resize_reason(const QfsCoordinator *c);
 
-void qfs_tidy_consider(QfsCoordinator *c);
-void qfs_tidy_stop(QfsCoordinator *c);
-gboolean qfs_tidy_is_due(const QfsCoordinator *c);  /* to be done or under way */
-gboolean qfs_tidy_is_done(const QfsCoordinator *c); /* the next view may say so */
+void qfs_strays_consider(QfsCoordinator *c);
+void qfs_strays_stop(QfsCoordinator *c);
+gboolean qfs_strays_are_due(const QfsCoordinator *c);  /* to be done or under way */
+gboolean qfs_strays_are_removed(const QfsCoordinator *c); /* the next view may say so */
 
 /* ---- evicted nodes: evict.c ---- */
 
@@ -51,12 +51,12 @@ gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer);
 
 /* ---- tombstones: tombstone_gc.c ---- */
 
-void qfs_purge_consider(QfsCoordinator *c);
-void qfs_purge_stop(QfsCoordinator *c);
+void qfs_tombstone_gc_consider(QfsCoordinator *c);
+void qfs_tombstone_gc_stop(QfsCoordinator *c);
 /* Every node is in sync or given up, and nothing moves. */
-gboolean qfs_purge_may_run(const QfsCoordinator *c);
+gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c);
 /* What collecting tombstones waits for, newly allocated; NULL: for nothing but its time. */
-char *qfs_purge_reason(const QfsCoordinator *c);
+char *qfs_tombstone_gc_reason(const QfsCoordinator *c);
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request);
 
 G_END_DECLS

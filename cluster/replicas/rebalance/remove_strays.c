@@ -1,8 +1,8 @@
 /* remove_strays.c - removes rows from nodes that do not own them.
  *
- * A key's owners are H(key, all nodes of the view, K). Others have rows of it from a time as stand-in, or from
+ * A key's owners are its holders among all nodes of the view, K. Others have rows of it from a time as stand-in, or from
  * before N or K changed. When every node is in sync and nothing moves, what the owners have on stable storage goes
- * elsewhere. The view remembers up to which operation there can be no such rows (QfsView.tidy), so that
+ * elsewhere. The view remembers up to which operation there can be no such rows (QfsView.no_strays_up_to), so that
  * what is looked at is what was written since a node went away; everything, after a move or after
  * a node was filled anew.
  */
@@ -11,7 +11,7 @@
 
 #define RECORDS_LIMIT 256
 
-struct QfsTidy {
+struct QfsStrayRemoval {
   guint64 id;
   guint64 epoch;           /* of the view that it is for */
   guint64 up_to;           /* operations to look at */
@@ -24,10 +24,10 @@ struct QfsTidy {
   guint64 removed;
 };
 
-static void tidy_step(QfsCoordinator *c);
+static void strays_step(QfsCoordinator *c);
 
-void qfs_tidy_stop(QfsCoordinator *c) {
-  QfsTidy *t = c->strays.run;
+void qfs_strays_stop(QfsCoordinator *c) {
+  QfsStrayRemoval *t = c->strays.run;
   if (t == NULL)
     return;
   c->strays.run = NULL;
@@ -36,7 +36,7 @@ void qfs_tidy_stop(QfsCoordinator *c) {
   g_free(t);
 }
 
-static QfsTidy *removal_of_ticket(QfsCoordinator *c, gpointer data) {
+static QfsStrayRemoval *removal_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   return c->strays.run != NULL && c->strays.run->id == id ? c->strays.run : NULL;
 }
@@ -46,7 +46,7 @@ static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
   guint64 id = c->strays.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
     return c->strays.run != NULL && c->strays.run->id == id;
-  qfs_tidy_stop(c);
+  qfs_strays_stop(c);
   return FALSE;
 }
 
@@ -56,15 +56,15 @@ static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
 }
 
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsTidy *t = removal_of_ticket(c, data);
+  QfsStrayRemoval *t = removal_of_ticket(c, data);
   if (t != NULL && removal_accepts(c, peer, reply))
-    tidy_step(c);
+    strays_step(c);
 }
 
-static void remove_rows(QfsCoordinator *c, QfsTidy *t, QfsMessage *message, guint n) {
+static void remove_rows(QfsCoordinator *c, QfsStrayRemoval *t, QfsMessage *message, guint n) {
   if (n == 0) {
     qfs_message_free(message);
-    tidy_step(c);
+    strays_step(c);
     return;
   }
   t->removed += n;
@@ -73,7 +73,7 @@ static void remove_rows(QfsCoordinator *c, QfsTidy *t, QfsMessage *message, guin
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsTidy *t = removal_of_ticket(c, data);
+  QfsStrayRemoval *t = removal_of_ticket(c, data);
   if (t == NULL || !removal_accepts(c, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, t->node);
@@ -98,7 +98,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 }
 
 static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsTidy *t = removal_of_ticket(c, data);
+  QfsStrayRemoval *t = removal_of_ticket(c, data);
   if (t == NULL || !removal_accepts(c, peer, reply))
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, t->node);
@@ -121,38 +121,38 @@ static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
   remove_rows(c, t, message, message->chunks->len);
 }
 
-static void tidy_end(QfsCoordinator *c, QfsTidy *t) {
+static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
   if (t->removed > 0)
     qfs_log(c, G_LOG_LEVEL_INFO, "%" G_GUINT64_FORMAT " rows were removed from nodes that do not own them",
             t->removed);
-  c->stat.tidied += t->removed;
+  c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
   c->view_dirty = TRUE; /* the next view says so */
-  qfs_tidy_stop(c);
+  qfs_strays_stop(c);
 }
 
-static void next_pass(QfsCoordinator *c, QfsTidy *t) {
+static void next_pass(QfsCoordinator *c, QfsStrayRemoval *t) {
   if (t->node != 0 && !t->records) {
     t->records = TRUE;
   } else {
     t->records = FALSE;
     t->node++;
   }
-  t->at_seq = c->view.tidy;
+  t->at_seq = c->view.no_strays_up_to;
   g_clear_pointer(&t->at_key, g_free);
   g_clear_pointer(&t->at_chunk, qfs_chunk_free);
 }
 
-static void tidy_step(QfsCoordinator *c) {
-  QfsTidy *t = c->strays.run;
-  if (t->epoch != c->view.epoch || !qfs_tidy_is_due(c)) {
-    qfs_tidy_stop(c);
+static void strays_step(QfsCoordinator *c) {
+  QfsStrayRemoval *t = c->strays.run;
+  if (t->epoch != c->view.epoch || !qfs_strays_are_due(c)) {
+    qfs_strays_stop(c);
     return;
   }
   if (!t->more)
     next_pass(c, t);
   if (t->node > qfs_view_nodes(c)) {
-    tidy_end(c, t);
+    strays_end(c, t);
     return;
   }
   QfsMessage *message =
@@ -167,31 +167,31 @@ static void tidy_step(QfsCoordinator *c) {
   qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found, qfs_ticket_new(t->id));
 }
 
-gboolean qfs_tidy_is_due(const QfsCoordinator *c) {
+gboolean qfs_strays_are_due(const QfsCoordinator *c) {
   QfsNodeSet all = qfs_view_all(c);
   return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
-         c->view.tidy != QFS_TIDY_ALL && c->rebalance.run == NULL && !qfs_resize_is_wanted(c) &&
+         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL && !qfs_resize_is_wanted(c) &&
          c->view.in_sync == all && c->view.base == all;
 }
 
-gboolean qfs_tidy_is_done(const QfsCoordinator *c) {
-  return c->strays.done_epoch == c->view.epoch && qfs_tidy_is_due(c);
+gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
+  return c->strays.done_epoch == c->view.epoch && qfs_strays_are_due(c);
 }
 
-void qfs_tidy_consider(QfsCoordinator *c) {
+void qfs_strays_consider(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
   /* Also once a move has begun: what it gives to the coming owners would be removed by what was found before. */
   if (c->strays.run != NULL && (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
-                          (!qfs_tidy_is_due(c) && !BROKEN(tidy_while_moving))))
-    qfs_tidy_stop(c);
+                          (!qfs_strays_are_due(c) && !BROKEN(tidy_while_moving))))
+    qfs_strays_stop(c);
   /* What stand-ins were sent before they ceased to be some must be settled: only then do the owners have it. */
-  if (c->strays.run != NULL || !qfs_tidy_is_due(c) || !c->view_stable || c->strays.done_epoch == c->view.epoch ||
+  if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable || c->strays.done_epoch == c->view.epoch ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->settle.told < c->set_after)
     return;
-  QfsTidy *t = g_new0(QfsTidy, 1);
+  QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
   t->up_to = c->settle.told;
   c->strays.run = t;
-  tidy_step(c);
+  strays_step(c);
 }

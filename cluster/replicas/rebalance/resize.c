@@ -3,7 +3,7 @@
  * Steps, each of them one view that a majority remembers; a restart at any moment goes on from there:
  *   1. More nodes: they get to know the view in force; then a view with the greater N. The new nodes are unusable at first, and join like any node that
  *      is rebuilt from its peers (catchup.c).
- *   2. Another K, or fewer nodes: the mover gives everything to those who will hold it, then a view switches.
+ *   2. Another K, or fewer nodes: the rebalance gives everything to those who will hold it, then a view switches.
  *   3. Nodes above N have nothing to say from then on, but are asked at a start for what was not settled when the
  *      view switched. When it is, they are unusable, and once a later view is durable, which needs the former
  *      majority no more, their replicas are removed and their processes end.
@@ -90,7 +90,7 @@ char *qfs_resize_reason(const QfsCoordinator *c) {
 
 guint qfs_resize_progress(const QfsCoordinator *c) {
   if (c->rebalance.run != NULL)
-    return qfs_mover_progress(c);
+    return qfs_rebalance_progress(c);
   guint percent = 0, joining = 0;
   for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
     percent += qfs_catchup_progress(&c->peer[__builtin_ctzll(nodes) + 1]);

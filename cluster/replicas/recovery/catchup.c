@@ -5,7 +5,7 @@
  * was acknowledged to nobody, for recovery saw enough holders without it (or began again with it, while
  * keys were blocked), and what this coordinator sent is driven to completion elsewhere (its chunk rows are
  * nobody's then: chunk_gc.c); (2) chunks and records that the trusted nodes have and it should hold are copied; (3) it makes all
- * that durable, and a view with it in S is proposed. A node that must be rebuilt is wiped first and
+ * that durable, and a view with it in the in-sync set is proposed. A node that must be rebuilt is wiped first and
  * starts from mark 0. Cost: proportional to what it missed (or to what it holds, when rebuilt).
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -14,7 +14,7 @@
 
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
-/* A bad row was met, and is being mended. */
+/* A bad row was met, and is being repaired. */
 #define BAD_ROW_PAUSE_US (20 * 1000)
 /* Who has a key does not answer: asked again. */
 #define SILENT_PAUSE_US (50 * 1000)
@@ -38,7 +38,7 @@ struct QfsCatchup {
   GPtrArray *extras;        /* records of the node being looked at */
   guint next_extra;
   gboolean pauses;          /* the next one waits for chunks, or an intent, that are on their way */
-  GPtrArray *held;          /* records to be copied later: deferred_copies.c */
+  GPtrArray *deferred;          /* records to be copied later: deferred_copies.c */
   gboolean copying;         /* rows were sent to it, and are not answered yet */
   GArray *intents;          /* that it has of the time before */
   guint intents_left;
@@ -93,7 +93,7 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
   g_free(u->at_key);
   qfs_chunk_free(u->at_chunk);
   g_clear_pointer(&u->extras, g_ptr_array_unref);
-  g_ptr_array_unref(u->held);
+  g_ptr_array_unref(u->deferred);
   g_array_unref(u->intents);
   g_free(u);
 }
@@ -208,7 +208,7 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   if (record != NULL && !held_before(c, u, qfs_key_hash(extra->key)))
     record = NULL;
   /* What takes its place waits for what must be there first (prerequisites.c), and nothing is to be missing meanwhile. */
-  if (record != NULL && qfs_set_has(qfs_lack(c, record), u->node) &&
+  if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !BROKEN(put_back_before_chunks)) {
     u->next_extra--;
     u->pauses = c->writes.has_deferred = TRUE;
@@ -348,7 +348,7 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   for (guint i = 0; i < n; i++) {
     QfsRecord *record = reply->records->pdata[i];
     guint64 hash = qfs_key_hash(record->key);
-    if (should_hold(c, u, hash) && !qfs_held_add(c, u->held, u->node, record))
+    if (should_hold(c, u, hash) && !qfs_deferred_add(c, u->deferred, u->node, record))
       g_ptr_array_add(message->records, qfs_record_ref(record));
   }
   guint64 last_seq = 0;
@@ -395,12 +395,12 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   }
   u->stage = STAGE_READY;
-  qfs_reclaim_want(c); /* of what it had beyond the others, and of what they have dropped since, rows are left */
+  qfs_chunk_gc_want(c); /* of what it had beyond the others, and of what they have dropped since, rows are left */
   c->view_dirty = TRUE;
 }
 
 static void copy_held(QfsCoordinator *c, QfsCatchup *u) {
-  GPtrArray *ready = qfs_held_take(c, u->held, u->node);
+  GPtrArray *ready = qfs_deferred_take(c, u->deferred, u->node);
   if (ready == NULL)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, u->node);
@@ -414,7 +414,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
       catchup_restart(c, u); /* what only it has would be missed */
       return;
     }
-    if (u->sources == 0 && u->held->len > 0) {
+    if (u->sources == 0 && u->deferred->len > 0) {
       copy_held(c, u);
       return;
     }
@@ -448,7 +448,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   peer->rebuild = peer->rebuild && !BROKEN(rebuilt_once_wiped);
   peer->meta.wiped = reply->id;
   peer->meta.settled = 0;
-  qfs_peer_note_aside(c, peer, reply);
+  qfs_peer_note_quarantine(c, peer, reply);
   u->stage = STAGE_EXTRAS;
   c->view_dirty = TRUE; /* the next view remembers it */
   catchup_step(c, u);
@@ -456,7 +456,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 
 static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WIPE, u->node);
-  message->aside = g_strdup(peer->aside_wanted);
+  message->quarantine = g_strdup(peer->quarantine_wanted);
   qfs_rpc_send(c, peer, message, wiped, ticket_new(u));
 }
 
@@ -489,10 +489,10 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
 /* Of this life, and not over: it goes when that is over, and until then it counts here, too. */
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
-    if (((const QfsFlight *)link->data)->message->id == intent)
+    if (((const QfsReplicatedWrite *)link->data)->message->id == intent)
       return TRUE;
   for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
-    if (((const QfsFlight *)link->data)->seq == intent)
+    if (((const QfsReplicatedWrite *)link->data)->seq == intent)
       return TRUE;
   return FALSE;
 }
@@ -514,7 +514,7 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 /* ---- who can learn from whom ---- */
 
 /* Do the trusted nodes have everything that was written while `node` was away? It went to all K holders of
- * the S of its time (what did not yet is in flight, in memory): some of any K must be trusted. Sets with
+ * the in-sync set of its time (what did not yet is in flight, in memory): some of any K must be trusted. Sets with
  * the node in them are of times when it was there. */
 static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   if (!c->phase.is_known)
@@ -529,7 +529,7 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
 }
 
 /* Though the trusted nodes are too few: what it must hold of the time before it left, it holds itself, and they have what
- * came since. Not if it was emptied, or if N, K or B changed meanwhile: it must hold keys then that it never had, of which
+ * came since. Not if it was emptied, or if N, K or the base set changed meanwhile: it must hold keys then that it never had, of which
  * none of them may be a holder. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   return !c->peer[node].rebuild &&
@@ -581,7 +581,7 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       /* Who came in meanwhile may have what was written meanwhile. */
       if (!BROKEN(catchup_asks_those_of_before))
         u->all = qfs_peers_in(c, PEER_TRUSTED);
-      qfs_flights_join(c);
+      qfs_writes_join(c);
       if (peer->catchup != u)
         return;
     }
@@ -641,7 +641,7 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   u->at_seq = u->from;
   if (BROKEN(catchup_asks_those_of_before))
     u->all = trusted;
-  u->held = qfs_records_new();
+  u->deferred = qfs_records_new();
   u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));
   peer->catchup = u;
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s", peer->index,
@@ -658,7 +658,7 @@ gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
 
 /* Everything is copied but what is held back. */
 static gboolean is_waiting(const QfsCatchup *u) {
-  return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->held->len > 0 && !u->copying;
+  return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->deferred->len > 0 && !u->copying;
 }
 
 void qfs_catchup_consider(QfsCoordinator *c) {

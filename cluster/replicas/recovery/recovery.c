@@ -1,16 +1,16 @@
 /* recovery.c - start of the store, and the return from losing too many trusted nodes at once.
  *
- * From the newest view that a majority remembers: every member of its S that opened becomes a member of a
- * new epoch's S; then all operations past the settled mark that any node holds are completed on all
+ * From the newest view that a majority remembers: every member of its in-sync set that opened becomes a member of a
+ * new epoch's in-sync set; then all operations past the settled mark that any node holds are completed on all
  * holders, before anybody counts as in sync. Keys of which too few holders were seen stay blocked.
  *
- * When the members of S that opened are too few, others may help: degraded_start.c.
+ * When the in-sync nodes that opened are too few, others may help: degraded_start.c.
  *
  * A start that has accounted for everything, but not met all nodes, makes what it found durable and puts a mark into the
- * view: of what is below it only what members of S have counts from then on. While keys are blocked the mark is for the
+ * view: of what is below it only what in-sync nodes have counts from then on. While keys are blocked the mark is for the
  * others: partial_starts.c.
  *
- * A node that has a record has all its chunk rows that are not settled (replicated_write.c), or they are on stable storage at W
+ * A node that has a record has all its chunk rows that are not settled (replicated_write.c), or they are on stable storage at a write quorum
  * others (moved_chunks.c). So every row that a winning
  * record owns is found, and goes to all holders before the record does. Rows that no winner owns are left
  * where they are: no later version can take them for its own (chunk_gc.c removes them).
@@ -95,7 +95,7 @@ static gboolean choose_new_store(QfsCoordinator *c) {
       return FALSE;
   QfsView view = {.nodes = c->config.nodes, .replicas = c->config.replicas};
   view.in_sync = view.base = qfs_set_all(view.nodes);
-  view.tidy = QFS_TIDY_ALL;
+  view.no_strays_up_to = QFS_NO_STRAYS;
   g_strlcpy(view.store, c->config.store, sizeof view.store);
   adopt_view(c, &view);
   for (guint i = 1; i <= c->n_peers; i++)
@@ -147,12 +147,12 @@ void qfs_recovery_end(QfsCoordinator *c) {
       c->peer[i].trusted_since_us = c->env->now_us(c->env);
     }
   if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
-    qfs_reclaim_want(c);
+    qfs_chunk_gc_want(c);
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "recovered %u records and %u chunks written before the last stop",
             r->todo_records->len, r->todo_chunks->len);
   }
   r->seen_before = c->seen;
-  if (r->unites)
+  if (r->is_degraded)
     qfs_view_begin_phase(c, r->begun_after); /* whatever was before, the members have what the others missed */
   qfs_recovery_free(c);
   c->serving = TRUE;
@@ -175,9 +175,9 @@ void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
     return;
   if (r->marks_all) {
     view->void_below = QFS_SEQ(c->first_epoch, 0);
-    view->n_passed = 0;
+    view->n_partial_starts = 0;
   } else {
-    qfs_passed_note(c, view);
+    qfs_partial_start_note(c, view);
   }
 }
 
@@ -274,18 +274,18 @@ gboolean qfs_recovery_somebody_unseen(const QfsCoordinator *c) {
   return FALSE;
 }
 
-static void unite(QfsCoordinator *c, QfsNodeSet members) {
-  QfsNodeSet begin = qfs_unite_begin(c, members);
+static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
+  QfsNodeSet begin = qfs_degraded_start_begin(c, members);
   qfs_log(c, G_LOG_LEVEL_WARNING,
           "too many in-sync nodes are missing, but what they have is at others: these are united");
-  recovery_start(c, begin, qfs_unite_from(c));
-  c->recovery->unites = TRUE;
-  c->recovery->voids_count = !qfs_unite_has_all(c);
-  c->recovery->relied = qfs_unite_present(c);
+  recovery_start(c, begin, qfs_degraded_start_from(c));
+  c->recovery->is_degraded = TRUE;
+  c->recovery->voids_count = !qfs_degraded_start_has_all(c);
+  c->recovery->relied = qfs_degraded_start_present(c);
 }
 
-gboolean qfs_recovery_unites(const QfsCoordinator *c) {
-  return c->recovery != NULL && c->recovery->unites;
+gboolean qfs_recovery_is_degraded(const QfsCoordinator *c) {
+  return c->recovery != NULL && c->recovery->is_degraded;
 }
 
 void qfs_recovery_consider(QfsCoordinator *c) {
@@ -303,9 +303,9 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (qfs_view_allows(c, members)) {
     qfs_rest_consider_start(c);
     recovery_start(c, members, c->settled);
-  } else if (qfs_unite_may(c, members)) {
-    unite(c, members);
+  } else if (qfs_degraded_start_is_possible(c, members)) {
+    degraded_start(c, members);
   } else {
-    qfs_unite_tell(c);
+    qfs_degraded_start_tell(c);
   }
 }

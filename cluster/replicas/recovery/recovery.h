@@ -32,9 +32,9 @@ struct QfsRecovery {
   gboolean marking;        /* the view that says what is void is under way */
   gboolean marks_all;      /* ... of all keys; else of those that are not blocked */
   guint64 void_below;      /* what the view said of that when it began */
-  gboolean unites;         /* with what nodes that left S have: degraded_start.c */
-  gboolean voids_count;    /* unites: what starts did without may be all that is left (U3) */
-  QfsNodeSet relied;       /* unites: it began because these are there, and ends with any of them */
+  gboolean is_degraded;         /* with what nodes that left the in-sync set have: degraded_start.c */
+  gboolean voids_count;    /* degraded: what starts did without may be all that is left (U3) */
+  QfsNodeSet relied;       /* degraded: it began because these are there, and ends with any of them */
   guint64 from;            /* operations above this are looked at */
   guint64 begun_after;     /* what is found gets numbers above this */
   QfsNodeSet members, scanned;

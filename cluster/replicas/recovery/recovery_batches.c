@@ -49,11 +49,11 @@ void qfs_recovery_note_guest(QfsRecovery *r, guint node, QfsRecord *record) {
  * they saw without it. */
 gboolean qfs_recovery_counts(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
-  if (r->unites && (r->voids_count || BROKEN(void_counts_when_united) ||
-                    record->seq <= qfs_unite_settled_at(c, node)))
+  if (r->is_degraded && (r->voids_count || BROKEN(void_counts_when_united) ||
+                    record->seq <= qfs_degraded_start_settled_at(c, node)))
     return TRUE;
   return (record->seq >= r->void_below || BROKEN(void_versions_taken)) &&
-         qfs_passed_over(c, record->seq, qfs_key_hash(record->key)) == 0;
+         qfs_partial_start_voids(c, record->seq, qfs_key_hash(record->key)) == 0;
 }
 
 /* An earlier life had seen what became of the batch when its operations began: the first one of which that is known. It
@@ -65,7 +65,7 @@ static guint64 void_since(const QfsCoordinator *c, const QfsFoundIntent *found) 
   for (guint i = 0; i < found->records->len; i++) {
     const QfsRecord *record = found->records->pdata[i];
     const guint64 passed = is_own(found, record) && !BROKEN(passed_over_by_half)
-                               ? qfs_passed_over(c, found->id, qfs_key_hash(record->key))
+                               ? qfs_partial_start_voids(c, found->id, qfs_key_hash(record->key))
                                : 0;
     if (passed != 0 && (since == 0 || passed < since))
       since = passed;
@@ -87,7 +87,7 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
 }
 
 /* Would enough holders of all keys have been seen also without the nodes that have the intent? Then, if no
- * member of S has it, an earlier recovery saw that it never reached its quorum and took it for nothing; the
+ * in-sync node has it, an earlier recovery saw that it never reached its quorum and took it for nothing; the
  * keys have gone their own ways since, and rolling it forward now would move only one of them. The view says of
  * which intents that was seen for good, by the time that a life serves what it found (mark, partial_starts.c); the numbers of rows
  * do not say it, for a start gives new ones also to rows of keys that are blocked. That holds for a member's, too, which

@@ -153,7 +153,7 @@ static void recovery_one_done(QfsCoordinator *c) {
   qfs_recovery_write_more(c);
 }
 
-static void flight_complete(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void write_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
   if (qfs_recovery_is_current(c, step))
     recovery_one_done(c);
@@ -172,7 +172,7 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   g_ptr_array_add(message->records, copy);
   guint64 hash = qfs_key_hash(record->key);
   c->recovery->in_flight++;
-  qfs_flight_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL, flight_complete, NULL)
+  qfs_write_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL, write_complete, NULL)
       ->recovery = TRUE;
 }
 
@@ -193,8 +193,8 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   const QfsRecord *winner = g_hash_table_lookup(c->recovery->winners, &copy->object);
   message->durable = qfs_record_is_away(winner);
   g_ptr_array_add(message->chunks, copy);
-  qfs_flight_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
-                   flight_complete, NULL)
+  qfs_write_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
+                   write_complete, NULL)
       ->recovery = TRUE;
 }
 

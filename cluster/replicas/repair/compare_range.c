@@ -202,7 +202,7 @@ static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
   for (guint i = 0; i < keys->len; i++) {
     if (GPOINTER_TO_UINT(g_hash_table_lookup(times, keys->pdata[i])) == n)
       continue;
-    qfs_mend_key(c, keys->pdata[i]);
+    qfs_repair_key(c, keys->pdata[i]);
   }
 }
 
@@ -240,7 +240,7 @@ static gboolean is_lacking(const QfsCoordinator *c, const QfsScrubRange *s, cons
   return (s->listing & s->nodes & ~row->at) != 0 && row->name.seq <= c->settled;
 }
 
-static void mend_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, guint to) {
+static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, guint to) {
   const QfsObjectId object = g_array_index(s->rows, Row, from).name.object;
   for (guint k = 0; k < s->records->len; k++) {
     const QfsRecord *record = s->records->pdata[k];
@@ -254,16 +254,16 @@ static void mend_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, gu
     while (i > from && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version))
       i--;
     if (i > from && is_lacking(c, s, &g_array_index(s->rows, Row, i - 1)))
-      qfs_mend_missing(c, &g_array_index(s->rows, Row, i - 1).name);
+      qfs_repair_missing(c, &g_array_index(s->rows, Row, i - 1).name);
   }
 }
 
-static void mend_missing(QfsCoordinator *c, QfsScrubRange *s) {
+static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
   for (guint from = 0, to; from < s->rows->len; from = to) {
     for (to = from + 1; to < s->rows->len && qfs_chunk_same_group(&g_array_index(s->rows, Row, from).name,
                                                                    &g_array_index(s->rows, Row, to).name);)
       to++;
-    mend_group(c, s, from, to);
+    repair_group(c, s, from, to);
   }
   g_clear_pointer(&s->rows, g_array_unref);
   g_clear_pointer(&s->records, g_ptr_array_unref);
@@ -333,12 +333,12 @@ static void orphans_searched(QfsCoordinator *c, gboolean all, gpointer data) {
     qfs_scrub_interrupt(c);
 }
 
-/* After what differs was mended: a row that only one node has may be a leftover, and no child. */
+/* After what differs was repaired: a row that only one node has may be a leftover, and no child. */
 static void search_orphans(QfsCoordinator *c, gpointer data) {
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL)
     return;
-  if (qfs_mends_records(c))
+  if (qfs_repairs_records(c))
     qfs_waiters_add(&c->repair.waiters, search_orphans, qfs_ticket_new(s->id));
   else
     qfs_orphans_search(c, s->children, orphans_searched, qfs_ticket_new(s->id));
@@ -391,7 +391,7 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
     list_next(c, s);
     break;
   case STAGE_RECORDS:
-    mend_missing(c, s);
+    repair_missing(c, s);
     list_next(c, s);
     break;
   case STAGE_ORPHANS:

@@ -25,7 +25,7 @@
 
 #include <string.h>
 
-/* Keys that are being mended at once. */
+/* Keys that are being repaired at once. */
 #define RUNNING_MAX 4
 /* A node with more bad rows than this since it was opened is rebuilt. */
 #define BAD_ROWS_MAX 1000
@@ -43,7 +43,7 @@ typedef struct {
 } Found;
 
 typedef struct {
-  QfsMend *mend;         /* NULL: it is over */
+  QfsRepair *repair;         /* NULL: it is over */
   guint64 epoch;
   QfsNodeSet holders, asked, changed;
   guint left;
@@ -59,17 +59,17 @@ static void work_free(gpointer data) {
   g_free(work);
 }
 
-static void mend_free(QfsMend *mend) {
-  g_free(mend->key);
-  g_free(mend->file);
-  g_free(mend);
+static void repair_free(QfsRepair *repair) {
+  g_free(repair->key);
+  g_free(repair->file);
+  g_free(repair);
 }
 
-void qfs_mends_clear(QfsCoordinator *c) {
+void qfs_repairs_clear(QfsCoordinator *c) {
   while (c->repair.queue.head != NULL)
-    mend_free(g_queue_pop_head(&c->repair.queue));
+    repair_free(g_queue_pop_head(&c->repair.queue));
   while (c->repair.lost.head != NULL)
-    mend_free(g_queue_pop_head(&c->repair.lost));
+    repair_free(g_queue_pop_head(&c->repair.lost));
 }
 
 /* Have the others all that this node has? Else it is not given up for some rows. */
@@ -145,7 +145,7 @@ static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
 
 /* ---- bringing the holders to it ---- */
 
-static gboolean may_mend(QfsCoordinator *c, const QfsOp *op) {
+static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
   return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL &&
          !qfs_is_blocked(c, op->keys[0]->hash);
 }
@@ -162,9 +162,9 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   QfsOp *op = data;
   Work *work = op->extra;
   gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  if (ok && (reply->type != QFS_MESSAGE_MEND || reply->more)) {
+  if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->more)) {
     work->changed |= QFS_NODE_BIT(peer->index);
-    c->stat.mended_records++;
+    c->stat.repaired_records++;
   } else {
     work->failed = TRUE; /* or the row is another one now: looked at again */
   }
@@ -182,7 +182,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   const int order = qfs_record_compare(found->record, winner);
   if (!found->bad && ((work->holders & bit) == 0 || order == 0))
     return NULL;
-  QfsMessage *message = qfs_message_new(found->bad  ? QFS_MESSAGE_MEND
+  QfsMessage *message = qfs_message_new(found->bad  ? QFS_MESSAGE_REPAIR
                                         : order < 0 ? QFS_MESSAGE_APPLY
                                                     : QFS_MESSAGE_REMOVE,
                                         node);
@@ -197,23 +197,23 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   return message;
 }
 
-void qfs_mend_unreachable(QfsCoordinator *c, QfsPeer *peer) {
+void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer) {
   if (++peer->unreachable_rows >= QFS_UNREACHABLE_ROWS_MAX)
     qfs_peer_fail(c, peer, "damaged rows can't be reached by their names", TRUE);
 }
 
 static void check_reported(QfsCoordinator *c, const Work *work) {
-  for (QfsNodeSet rest = work->mend->reported & work->asked; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = work->repair->reported & work->asked; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     const Found *found = &work->at[peer->index];
     if (!found->bad && found->record == NULL)
-      qfs_mend_unreachable(c, peer);
+      qfs_repair_unreachable(c, peer);
   }
 }
 
 static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
   Work *work = op->extra;
-  const QfsNodeSet lack = winner != NULL ? qfs_lack(c, winner) : 0;
+  const QfsNodeSet lack = winner != NULL ? qfs_prerequisites_missing(c, winner) : 0;
   check_reported(c, work);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
@@ -245,7 +245,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *winner = NULL;
   if (op->request == NULL)
     return;
-  if (work->failed || work->epoch != c->view.epoch || !may_mend(c, op) || key->newest != key->acked) {
+  if (work->failed || work->epoch != c->view.epoch || !may_repair(c, op) || key->newest != key->acked) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
@@ -289,22 +289,22 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
   qfs_op_unref(c, op);
 }
 
-static void mend_step(QfsCoordinator *c, QfsOp *op) {
+static void repair_step(QfsCoordinator *c, QfsOp *op) {
   if (qfs_op_is_dead(c, op) || op->request == NULL)
     return;
   Work *work = op->extra;
-  if (!may_mend(c, op) || qfs_mend_is_known(c, work->mend)) {
+  if (!may_repair(c, op) || qfs_repair_is_known(c, work->repair)) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
-  work->mend->op = op;
+  work->repair->op = op;
   if (!qfs_op_lock_keys(op) || !qfs_key_wait_acked(op->keys[0], op))
     return;
-  work->mend->op = NULL;
+  work->repair->op = NULL;
   work->epoch = c->view.epoch;
   work->holders = qfs_readable(c, op->keys[0]->hash);
-  work->needed = work->mend->needed != 0;
-  work->asked = work->holders | (work->mend->subjects & qfs_peers_alive(c)) |
+  work->needed = work->repair->needed != 0;
+  work->asked = work->holders | (work->repair->subjects & qfs_peers_alive(c)) |
                 (work->needed ? may_have_copies(c, op->keys[0]->hash) : 0);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
@@ -315,11 +315,11 @@ static void mend_step(QfsCoordinator *c, QfsOp *op) {
   }
 }
 
-/* ---- the list of what is to be mended ---- */
+/* ---- the list of what is to be repaired ---- */
 
 /* What needs the row waits, or its node fails, if the others have all that it has. */
-static void give_up(QfsCoordinator *c, QfsMend *mend, const char *reason) {
-  for (QfsNodeSet rest = mend->key != NULL ? mend->needed & qfs_peers_alive(c) : 0; rest != 0; rest &= rest - 1) {
+static void give_up(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
+  for (QfsNodeSet rest = repair->key != NULL ? repair->needed & qfs_peers_alive(c) : 0; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     if (is_dispensable(c, peer))
       qfs_peer_fail(c, peer, reason, TRUE);
@@ -332,31 +332,31 @@ static void tell_lost(QfsCoordinator *c, const char *path, gpointer what) {
   qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no good copy of %s is left", path, (const char *)what);
 }
 
-static const char *file_of(const QfsMend *mend) { return mend->key != NULL ? mend->key : mend->file; }
+static const char *file_of(const QfsRepair *repair) { return repair->key != NULL ? repair->key : repair->file; }
 
-static gboolean is_lost_file(const GQueue *mends, const char *file) {
-  for (const GList *link = mends->head; link != NULL; link = link->next)
-    if (((const QfsMend *)link->data)->lost && g_strcmp0(file_of(link->data), file) == 0)
+static gboolean is_lost_file(const GQueue *repairs, const char *file) {
+  for (const GList *link = repairs->head; link != NULL; link = link->next)
+    if (((const QfsRepair *)link->data)->lost && g_strcmp0(file_of(link->data), file) == 0)
       return TRUE;
   return FALSE;
 }
 
 /* It is looked at again: the file may be deleted or written anew, or a good copy return. */
-static void keep_lost(QfsCoordinator *c, QfsMend *mend) {
-  char *what = mend->key != NULL ? "its record" : "some of its data";
-  if (!mend->lost) {
+static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
+  char *what = repair->key != NULL ? "its record" : "some of its data";
+  if (!repair->lost) {
     c->stat.lost_rows++;
-    if (!is_lost_file(&c->repair.lost, file_of(mend)) && !is_lost_file(&c->repair.queue, file_of(mend))) /* one line for each file */
-      qfs_key_find_path(c, file_of(mend), tell_lost, what);
+    if (!is_lost_file(&c->repair.lost, file_of(repair)) && !is_lost_file(&c->repair.queue, file_of(repair))) /* one line for each file */
+      qfs_key_find_path(c, file_of(repair), tell_lost, what);
   }
-  give_up(c, mend, "no good copy of a record is left");
-  mend->lost = TRUE;
-  mend->subjects = mend->reported = mend->needed = 0;
-  mend->missing = FALSE;
-  mend->tries = 0;
-  mend->at_us = 0;
-  g_queue_remove(&c->repair.queue, mend);
-  g_queue_push_tail(&c->repair.lost, mend);
+  give_up(c, repair, "no good copy of a record is left");
+  repair->lost = TRUE;
+  repair->subjects = repair->reported = repair->needed = 0;
+  repair->missing = FALSE;
+  repair->tries = 0;
+  repair->at_us = 0;
+  g_queue_remove(&c->repair.queue, repair);
+  g_queue_push_tail(&c->repair.lost, repair);
   c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
   qfs_wake_at(c, c->repair.lost_at_us);
 }
@@ -372,7 +372,7 @@ static void look_at_lost(QfsCoordinator *c) {
   g_queue_push_tail(&c->repair.queue, g_queue_pop_head(&c->repair.lost));
 }
 
-void qfs_mends_look_again(QfsCoordinator *c, const char *key) {
+void qfs_repairs_look_again(QfsCoordinator *c, const char *key) {
   for (GList *link = c->repair.lost.head; link != NULL;) {
     GList *next = link->next;
     if (g_strcmp0(file_of(link->data), key) == 0) {
@@ -384,15 +384,15 @@ void qfs_mends_look_again(QfsCoordinator *c, const char *key) {
   }
 }
 
-static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files, const GQueue *mends) {
-  for (const GList *link = mends->head; link != NULL; link = link->next) {
-    const QfsMend *mend = link->data;
-    if (mend->lost && file_of(mend) != NULL && g_hash_table_add(seen, (gpointer)file_of(mend)))
-      g_ptr_array_add(files, qfs_key_path(c, file_of(mend)));
+static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files, const GQueue *repairs) {
+  for (const GList *link = repairs->head; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (repair->lost && file_of(repair) != NULL && g_hash_table_add(seen, (gpointer)file_of(repair)))
+      g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
   }
 }
 
-GPtrArray *qfs_mends_lost_files(const QfsCoordinator *c) {
+GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
   GPtrArray *files = g_ptr_array_new_with_free_func(g_free);
   add_lost(c, seen, files, &c->repair.lost);
@@ -400,104 +400,104 @@ GPtrArray *qfs_mends_lost_files(const QfsCoordinator *c) {
   return files;
 }
 
-void qfs_mend_over(QfsCoordinator *c, QfsMend *mend, QfsStatus status) {
-  const gboolean waited_for = mend->needed != 0 && (status == QFS_OK || status == QFS_IO);
-  const gboolean is_lost = status == QFS_IO && (mend->lost || c->repair.lost.length < LOST_MAX);
-  mend->running = FALSE;
+void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
+  const gboolean waited_for = repair->needed != 0 && (status == QFS_OK || status == QFS_IO);
+  const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < LOST_MAX);
+  repair->running = FALSE;
   c->repair.running--;
   /* What is wrong at a node that is gone is found again when it is back. */
   if (is_lost) {
-    keep_lost(c, mend);
-  } else if (status == QFS_OK || status == QFS_IO || (!mend->lost && (mend->subjects & qfs_peers_alive(c)) == 0)) {
-    g_queue_remove(&c->repair.queue, mend);
-    mend_free(mend);
+    keep_lost(c, repair);
+  } else if (status == QFS_OK || status == QFS_IO || (!repair->lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
+    g_queue_remove(&c->repair.queue, repair);
+    repair_free(repair);
   } else {
-    mend->at_us = c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(mend->tries, 6), RETRY_MAX_US);
-    mend->tries++;
-    qfs_wake_at(c, mend->at_us);
+    repair->at_us = c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(repair->tries, 6), RETRY_MAX_US);
+    repair->tries++;
+    qfs_wake_at(c, repair->at_us);
   }
   qfs_waiters_resume(c, &c->repair.waiters);
-  if (waited_for) /* also if the row was found to be good: it may have been mended before the refusal was heard of */
-    qfs_flights_dispatch(c);
+  if (waited_for) /* also if the row was found to be good: it may have been repaired before the refusal was heard of */
+    qfs_writes_dispatch(c);
 }
 
-static void mend_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
-  ((QfsMend *)data)->op = NULL;
-  qfs_mend_over(c, data, request->status);
+static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  ((QfsRepair *)data)->op = NULL;
+  qfs_repair_over(c, data, request->status);
 }
 
-static void mend_start(QfsCoordinator *c, QfsMend *mend) {
-  mend->running = TRUE;
+static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
+  repair->running = TRUE;
   c->repair.running++;
-  if (mend->key == NULL) {
-    qfs_mend_chunk_start(c, mend);
+  if (repair->key == NULL) {
+    qfs_repair_chunk_start(c, repair);
     return;
   }
-  if (qfs_mend_is_known(c, mend)) {
-    qfs_mend_known_start(c, mend);
+  if (qfs_repair_is_known(c, repair)) {
+    qfs_repair_known_start(c, repair);
     return;
   }
-  QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, mend->key, NULL, NULL), mend_step);
-  op->own_done = mend_over;
-  op->own_data = mend;
-  qfs_op_use_key(c, op, mend->key);
+  QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, repair->key, NULL, NULL), repair_step);
+  op->own_done = repair_over;
+  op->own_data = repair;
+  qfs_op_use_key(c, op, repair->key);
   op->extra = g_new0(Work, 1);
   op->extra_free = work_free;
-  ((Work *)op->extra)->mend = mend;
+  ((Work *)op->extra)->repair = repair;
   qfs_wake_at(c, op->deadline_us);
-  mend_step(c, op);
+  repair_step(c, op);
 }
 
 /* A row that was found bad while its key's lock is waited for: who has the lock may wait for the row. TRUE: one is begun
  * anew, without the lock. */
 static gboolean gives_up_lock(QfsCoordinator *c) {
   for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
-    QfsMend *mend = link->data;
-    if (mend->op == NULL || !qfs_mend_is_known(c, mend))
+    QfsRepair *repair = link->data;
+    if (repair->op == NULL || !qfs_repair_is_known(c, repair))
       continue;
-    qfs_op_finish(c, mend->op, QFS_NO_QUORUM);
+    qfs_op_finish(c, repair->op, QFS_NO_QUORUM);
     qfs_wake_at(c, c->env->now_us(c->env));
     return TRUE;
   }
   return FALSE;
 }
 
-gboolean qfs_mends_records(const QfsCoordinator *c) {
+gboolean qfs_repairs_records(const QfsCoordinator *c) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
-    if (((const QfsMend *)link->data)->key != NULL)
+    if (((const QfsRepair *)link->data)->key != NULL)
       return TRUE;
   return FALSE;
 }
 
-void qfs_mends_consider(QfsCoordinator *c) {
+void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
   if (g_queue_is_empty(&c->repair.queue) || gives_up_lock(c) || !qfs_can_write(c) || c->view_dirty || c->closing ||
       c->tombstone_gc.run != NULL)
     return;
   gint64 now_us = c->env->now_us(c->env);
   for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
-    QfsMend *mend = link->data;
+    QfsRepair *repair = link->data;
     link = link->next;
-    if (mend->running)
+    if (repair->running)
       continue;
-    if (mend->at_us > now_us)
-      qfs_wake_at(c, mend->at_us);
-    else if (qfs_readable(c, mend->hash) != 0) {
-      mend_start(c, mend);
+    if (repair->at_us > now_us)
+      qfs_wake_at(c, repair->at_us);
+    else if (qfs_readable(c, repair->hash) != 0) {
+      repair_start(c, repair);
       link = NULL; /* the list may have changed; more after the next event */
       qfs_wake_at(c, now_us);
     }
   }
 }
 
-static gboolean is_same(const QfsMend *mend, const QfsBadRow *row) {
+static gboolean is_same(const QfsRepair *repair, const QfsBadRow *row) {
   if (!row->is_chunk)
-    return g_strcmp0(mend->key, row->key) == 0;
-  return mend->key == NULL && qfs_object_equal(mend->chunk.object, row->chunk.object) &&
-         mend->chunk.index == row->chunk.index && mend->chunk.version == row->chunk.version;
+    return g_strcmp0(repair->key, row->key) == 0;
+  return repair->key == NULL && qfs_object_equal(repair->chunk.object, row->chunk.object) &&
+         repair->chunk.index == row->chunk.index && repair->chunk.version == row->chunk.version;
 }
 
-static QfsMend *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
+static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
   for (GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (is_same(link->data, row))
       return link->data;
@@ -507,25 +507,25 @@ static QfsMend *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
       g_queue_push_tail_link(&c->repair.queue, link);
       return link->data;
     }
-  QfsMend *mend = g_new0(QfsMend, 1);
-  mend->key = row->is_chunk ? NULL : g_strdup(row->key);
-  mend->chunk = row->chunk;
-  mend->hash = row->is_chunk ? row->chunk.object.placement : qfs_key_hash(row->key);
-  g_queue_push_tail(&c->repair.queue, mend);
-  return mend;
+  QfsRepair *repair = g_new0(QfsRepair, 1);
+  repair->key = row->is_chunk ? NULL : g_strdup(row->key);
+  repair->chunk = row->chunk;
+  repair->hash = row->is_chunk ? row->chunk.object.placement : qfs_key_hash(row->key);
+  g_queue_push_tail(&c->repair.queue, repair);
+  return repair;
 }
 
 /* Of a long value that is damaged the log names one chunk at each node. */
-static gboolean is_told(const GQueue *mends, const QfsBadRow *bad, QfsNodeSet node) {
-  for (const GList *link = bad->is_chunk ? mends->head : NULL; link != NULL; link = link->next) {
-    const QfsMend *mend = link->data;
-    if (mend->key == NULL && (mend->told & node) != 0 && qfs_object_equal(mend->chunk.object, bad->chunk.object))
+static gboolean is_told(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
+  for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (repair->key == NULL && (repair->told & node) != 0 && qfs_object_equal(repair->chunk.object, bad->chunk.object))
       return TRUE;
   }
   return FALSE;
 }
 
-void qfs_mend_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
+void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
                       const char *reason) {
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
   /* Where too few are in sync, those who catch up are waited for, and they for this row: the others must do. */
@@ -535,35 +535,35 @@ void qfs_mend_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gb
     qfs_peer_fail(c, peer, reason, TRUE);
     return;
   }
-  QfsMend *mend = find_or_add(c, bad);
-  if ((mend->reported & bit) == 0) {
-    peer->bad_rows += !mend->lost;
+  QfsRepair *repair = find_or_add(c, bad);
+  if ((repair->reported & bit) == 0) {
+    peer->bad_rows += !repair->lost;
     if (bad->is_chunk)
       c->stat.bad_chunks++;
     else
       c->stat.bad_records++;
-    if (!mend->lost && !is_told(&c->repair.queue, bad, bit) && !is_told(&c->repair.lost, bad, bit))
+    if (!repair->lost && !is_told(&c->repair.queue, bad, bit) && !is_told(&c->repair.lost, bad, bit))
       qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
-    mend->told |= bit;
+    repair->told |= bit;
   }
-  mend->subjects |= bit;
-  mend->reported |= bit;
+  repair->subjects |= bit;
+  repair->reported |= bit;
   if (needed)
-    mend->needed |= bit;
+    repair->needed |= bit;
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 
-void qfs_mend_missing(QfsCoordinator *c, const QfsChunk *row) {
+void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row) {
   const QfsBadRow name = {.is_chunk = TRUE, .chunk = *row};
-  QfsMend *mend = find_or_add(c, &name);
-  mend->subjects |= qfs_readable(c, mend->hash);
-  mend->missing = TRUE;
+  QfsRepair *repair = find_or_add(c, &name);
+  repair->subjects |= qfs_readable(c, repair->hash);
+  repair->missing = TRUE;
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 
-void qfs_mend_key(QfsCoordinator *c, const char *key) {
+void qfs_repair_key(QfsCoordinator *c, const char *key) {
   const QfsBadRow row = {.key = (char *)key};
-  QfsMend *mend = find_or_add(c, &row);
-  mend->subjects |= qfs_readable(c, mend->hash);
+  QfsRepair *repair = find_or_add(c, &row);
+  repair->subjects |= qfs_readable(c, repair->hash);
   qfs_wake_at(c, c->env->now_us(c->env));
 }

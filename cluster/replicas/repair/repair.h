@@ -1,4 +1,4 @@
-/* repair.h - looking for damage and differences, and mending them: mend*.c, scrub.c, compare_range.c. */
+/* repair.h - looking for damage and differences, and repairing them: repair*.c, scrub.c, compare_range.c. */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
@@ -7,13 +7,13 @@ G_BEGIN_DECLS
 
 /* `peer` has this row, and it does not match its checksum. `needed`: something other than a direct read met it, and must go
  * on though there is no good copy. */
-void qfs_mend_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
+void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
                       const char *reason);
 /* The holders of `key` differ, or so it seemed without its lock. */
-void qfs_mend_key(QfsCoordinator *c, const char *key);
+void qfs_repair_key(QfsCoordinator *c, const char *key);
 /* Some record has this chunk row, and not all of its holders have it. */
-void qfs_mend_missing(QfsCoordinator *c, const QfsChunk *row);
-struct QfsMend {
+void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row);
+struct QfsRepair {
   char *key;             /* NULL: of a chunk row */
   QfsChunk chunk;        /* no data */
   guint64 hash;          /* who holds it */
@@ -31,20 +31,20 @@ struct QfsMend {
 };
 /* More rows than this that can't be reached by the names they tell, and the node is rebuilt. */
 #define QFS_UNREACHABLE_ROWS_MAX 3
-void qfs_mend_over(QfsCoordinator *c, QfsMend *mend, QfsStatus status);
-void qfs_mend_chunk_start(QfsCoordinator *c, QfsMend *mend); /* repair_chunk.c */
+void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
+void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair); /* repair_chunk.c */
 /* repair_from_memory.c: of a bad record, is the version in memory that belongs there? Then the key's lock is not needed. */
-gboolean qfs_mend_is_known(QfsCoordinator *c, const QfsMend *mend);
-void qfs_mend_known_start(QfsCoordinator *c, QfsMend *mend);
+gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair);
+void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair);
 /* It told of a bad row and has none by that name: the name is damaged, too, and the row can't be reached. */
-void qfs_mend_unreachable(QfsCoordinator *c, QfsPeer *peer);
-void qfs_mends_consider(QfsCoordinator *c);
+void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer);
+void qfs_repairs_consider(QfsCoordinator *c);
 /* The key was changed: was something lost that it had, it may be so no more. */
-void qfs_mends_look_again(QfsCoordinator *c, const char *key);
+void qfs_repairs_look_again(QfsCoordinator *c, const char *key);
 /* Paths of files with data of which no good copy is left, each once (element-type char *, newly allocated). */
-GPtrArray *qfs_mends_lost_files(const QfsCoordinator *c);
-gboolean qfs_mends_records(const QfsCoordinator *c); /* are records waiting to be mended? */
-void qfs_mends_clear(QfsCoordinator *c);
+GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
+gboolean qfs_repairs_records(const QfsCoordinator *c); /* are records waiting to be repaired? */
+void qfs_repairs_clear(QfsCoordinator *c);
 /* ---- looking for damage and differences: scrub.c, compare_range.c ---- */
 
 /* Records are compared, then the names of chunk rows, then chunks are verified node by node. */
@@ -65,12 +65,12 @@ typedef struct {
   gboolean resumes, verifying;    /* a run was interrupted, at: */
   QfsScrubPlace at;
   guint64 rows;                   /* looked at in this run */
-  guint64 bad_before, mended_before;
+  guint64 bad_before, repaired_before;
   guint64 runs;                   /* that came to their end */
   gint64 last_ms;                 /* wall clock; 0: none yet */
   gint64 scrubbed_ms;             /* the same of the last one that verified all data, in earlier lives, too */
   gboolean last_verified;
-  guint64 last_bad, last_mended, last_lost;
+  guint64 last_bad, last_repaired, last_lost;
 } QfsScrubState;
 void qfs_scrub_consider(QfsCoordinator *c);
 void qfs_scrub_stop(QfsCoordinator *c); /* it goes on when it can */

@@ -23,7 +23,7 @@ typedef struct {
 } Found;
 
 typedef struct {
-  QfsMend *mend;
+  QfsRepair *repair;
   guint64 epoch;
   QfsNodeSet holders, asked;
   guint left;
@@ -34,28 +34,28 @@ typedef struct {
 } Work;
 
 static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
-  if (status == QFS_IO && work->mend->file == NULL)
+  if (status == QFS_IO && work->repair->file == NULL)
     status = QFS_OK; /* garbage */
-  QfsMend *mend = work->mend;
+  QfsRepair *repair = work->repair;
   qfs_chunk_free(work->copy);
   g_free(work);
-  qfs_mend_over(c, mend, status);
+  qfs_repair_over(c, repair, status);
 }
 
-static gboolean may_mend(QfsCoordinator *c) {
+static gboolean may_repair(QfsCoordinator *c) {
   return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL;
 }
 
 /* Is every row that anybody was promised at all holders? */
 static gboolean is_at_rest(QfsCoordinator *c, const Work *work) {
-  const QfsObject *object = qfs_object_find(c, work->mend->chunk.object);
-  return qfs_is_settled(c) && (object == NULL || object->flights->len == 0) && c->chunks.open_writes == 0;
+  const QfsObject *object = qfs_object_find(c, work->repair->chunk.object);
+  return qfs_is_settled(c) && (object == NULL || object->writes->len == 0) && c->chunks.open_writes == 0;
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
-    c->stat.mended_chunks += reply->more && !work->lost;
+    c->stat.repaired_chunks += reply->more && !work->lost;
   else
     work->failed = TRUE;
   if (--work->left > 0)
@@ -64,7 +64,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 }
 
 static gboolean is_missing(const Work *work, guint node) {
-  return work->mend->missing && (work->copy != NULL || work->lost) && work->at[node].lacks && qfs_set_has(work->holders, node);
+  return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks && qfs_set_has(work->holders, node);
 }
 
 static void fix(QfsCoordinator *c, Work *work) {
@@ -74,13 +74,13 @@ static void fix(QfsCoordinator *c, Work *work) {
     if (!work->at[node].bad && !is_missing(work, node))
       continue;
     if (!work->at[node].bad)
-      qfs_reclaim_want(c); /* should it be garbage by now */
-    QfsMessage *message = qfs_message_new(QFS_MESSAGE_MEND, node);
+      qfs_chunk_gc_want(c); /* should it be garbage by now */
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
     message->print = work->at[node].print;
     message->durable = TRUE;
     message->force = work->lost;
     message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, qfs_chunk_copy(work->copy != NULL ? work->copy : &work->mend->chunk));
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(work->copy != NULL ? work->copy : &work->repair->chunk));
     work->left++;
     qfs_rpc_send(c, &c->peer[node], message, fixed, work);
   }
@@ -90,12 +90,12 @@ static void fix(QfsCoordinator *c, Work *work) {
 
 /* What has to read all rows goes on: see above. A bad row may tell any number. */
 static void mark_lost(QfsCoordinator *c, Work *work) {
-  if ((work->mend->needed == 0 && !work->mend->missing) || BROKEN(lost_chunk_stops_others)) {
+  if ((work->repair->needed == 0 && !work->repair->missing) || BROKEN(lost_chunk_stops_others)) {
     over(c, work, QFS_IO);
     return;
   }
   work->lost = TRUE;
-  work->mend->chunk.seq = MIN(work->mend->chunk.seq, c->last_seq);
+  work->repair->chunk.seq = MIN(work->repair->chunk.seq, c->last_seq);
   fix(c, work);
 }
 
@@ -103,14 +103,14 @@ static void mark_lost(QfsCoordinator *c, Work *work) {
 
 static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
-  QfsMend *mend = work->mend;
+  QfsRepair *repair = work->repair;
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
   work->failed = work->failed || !ok;
-  for (guint i = 0; ok && mend->file == NULL && i < reply->records->len; i++) {
+  for (guint i = 0; ok && repair->file == NULL && i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
     if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
-        qfs_record_owns(record, mend->chunk.version)) /* others' may be leftovers */
-      mend->file = g_strdup(record->key);
+        qfs_record_owns(record, repair->chunk.version)) /* others' may be leftovers */
+      repair->file = g_strdup(record->key);
   }
   if (--work->left > 0)
     return;
@@ -123,28 +123,28 @@ static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
 /* Its name may be another one now. */
 static void find_owner(QfsCoordinator *c, Work *work) {
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
-  g_clear_pointer(&work->mend->file, g_free);
+  g_clear_pointer(&work->repair->file, g_free);
   work->left = qfs_set_size(nodes);
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
     const guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, node);
     message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, qfs_chunk_copy(&work->mend->chunk));
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(&work->repair->chunk));
     qfs_rpc_send(c, &c->peer[node], message, owner_told, work);
   }
 }
 
 static void check_subjects(QfsCoordinator *c, const Work *work) {
-  for (QfsNodeSet rest = work->mend->reported & work->asked; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = work->repair->reported & work->asked; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     if (work->at[peer->index].lacks)
-      qfs_mend_unreachable(c, peer);
+      qfs_repair_unreachable(c, peer);
   }
 }
 
 static void all_inspected(QfsCoordinator *c, Work *work) {
   guint n_lack = 0, n_bad = 0;
-  if (work->failed || work->epoch != c->view.epoch || !may_mend(c)) {
+  if (work->failed || work->epoch != c->view.epoch || !may_repair(c)) {
     over(c, work, QFS_NO_QUORUM);
     return;
   }
@@ -159,7 +159,7 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     fix(c, work);
   } else if (n_bad == 0) {
     over(c, work, QFS_OK);
-  } else if (n_lack == 0 || work->mend->missing) {
+  } else if (n_lack == 0 || work->repair->missing) {
     find_owner(c, work);
   } else if (is_at_rest(c, work)) {
     fix(c, work);
@@ -186,18 +186,18 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     all_inspected(c, work);
 }
 
-void qfs_mend_chunk_start(QfsCoordinator *c, QfsMend *mend) {
+void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   Work *work = g_new0(Work, 1);
-  work->mend = mend;
+  work->repair = repair;
   work->epoch = c->view.epoch;
-  work->holders = qfs_readable(c, mend->chunk.object.placement);
-  work->asked = work->holders | (mend->subjects & qfs_peers_alive(c));
+  work->holders = qfs_readable(c, repair->chunk.object.placement);
+  work->asked = work->holders | (repair->subjects & qfs_peers_alive(c));
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, qfs_chunk_copy(&mend->chunk));
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(&repair->chunk));
     qfs_rpc_send(c, &c->peer[node], message, inspected, work);
   }
 }

@@ -2,7 +2,7 @@
  * which is in memory.
  *
  * The key's lock is not waited for (repair.c), nor what is in flight: a write can't be compared with a bad row, the node
- * refuses it, and where W needs that node the write waits for the row. What is in flight goes to the node after that;
+ * refuses it, and where a write quorum needs that node the write waits for the row. What is in flight goes to the node after that;
  * also what it had acknowledged of it, for the row that is replaced may have been that.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -14,7 +14,7 @@ typedef struct {
 } Found;
 
 typedef struct {
-  QfsMend *mend;
+  QfsRepair *repair;
   QfsKey *key;
   guint64 epoch;
   QfsNodeSet asked;
@@ -23,47 +23,47 @@ typedef struct {
   Found at[QFS_NODES_MAX + 1];
 } Work;
 
-gboolean qfs_mend_is_known(QfsCoordinator *c, const QfsMend *mend) {
-  const QfsKey *key = mend->key != NULL && mend->reported != 0 ? qfs_key_find(c, mend->key) : NULL;
+gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair) {
+  const QfsKey *key = repair->key != NULL && repair->reported != 0 ? qfs_key_find(c, repair->key) : NULL;
   return key != NULL && key->have_base && !BROKEN(mend_waits_for_writes);
 }
 
 static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
-  QfsMend *mend = work->mend;
+  QfsRepair *repair = work->repair;
   if (status == QFS_OK) {
-    mend->reported &= ~work->asked;
-    mend->subjects &= ~work->asked;
-    if ((mend->subjects & qfs_peers_alive(c)) != 0)
+    repair->reported &= ~work->asked;
+    repair->subjects &= ~work->asked;
+    if ((repair->subjects & qfs_peers_alive(c)) != 0)
       status = QFS_NO_QUORUM; /* these differ, or so it seemed: looked at when nothing is under way */
   }
   qfs_key_bump(c, work->key->hash);
-  qfs_mend_over(c, mend, status);
+  qfs_repair_over(c, repair, status);
   qfs_key_done(c, work->key);
   g_free(work);
-  qfs_flights_dispatch(c); /* what the bad row had refused, and what it may have been */
+  qfs_writes_dispatch(c); /* what the bad row had refused, and what it may have been */
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && reply->more)
-    c->stat.mended_records++;
+    c->stat.repaired_records++;
   else
     work->failed = TRUE; /* or the row is another one now: looked at again */
   if (--work->left == 0)
     over(c, work, work->failed ? QFS_NO_QUORUM : QFS_OK);
 }
 
-static void mend_at(QfsCoordinator *c, Work *work, guint node) {
+static void repair_at(QfsCoordinator *c, Work *work, guint node) {
   const QfsKey *key = work->key;
   const QfsNodeSet bit = QFS_NODE_BIT(node);
-  QfsMessage *message = qfs_message_new(QFS_MESSAGE_MEND, node);
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
   message->key = g_strdup(key->key);
   message->print = work->at[node].print;
   message->durable = TRUE;
   message->records = qfs_records_new();
   if (key->acked != NULL && (qfs_placement_holders(key->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0)
     g_ptr_array_add(message->records, qfs_record_ref(key->acked));
-  qfs_flights_lost_row(c, key, node);
+  qfs_writes_lost_row(c, key, node);
   work->left++;
   qfs_rpc_send(c, &c->peer[node], message, fixed, work);
 }
@@ -75,7 +75,7 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     return;
   }
   const QfsRecord *acked = work->key->acked;
-  QfsNodeSet lack = acked != NULL ? qfs_lack(c, acked) : 0;
+  QfsNodeSet lack = acked != NULL ? qfs_prerequisites_missing(c, acked) : 0;
   work->left = 1; /* until all are sent */
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
@@ -83,9 +83,9 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     if (found->bad && qfs_set_has(lack, peer->index))
       work->failed = TRUE; /* they are on their way */
     else if (found->bad)
-      mend_at(c, work, peer->index);
+      repair_at(c, work, peer->index);
     else if (found->absent)
-      qfs_mend_unreachable(c, peer);
+      qfs_repair_unreachable(c, peer);
   }
   if (--work->left == 0)
     over(c, work, work->failed ? QFS_NO_QUORUM : QFS_OK);
@@ -105,12 +105,12 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     all_inspected(c, work);
 }
 
-void qfs_mend_known_start(QfsCoordinator *c, QfsMend *mend) {
+void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair) {
   Work *work = g_new0(Work, 1);
-  work->mend = mend;
-  work->key = qfs_key_use(c, mend->key);
+  work->repair = repair;
+  work->key = qfs_key_use(c, repair->key);
   work->epoch = c->view.epoch;
-  work->asked = mend->reported & qfs_peers_alive(c);
+  work->asked = repair->reported & qfs_peers_alive(c);
   work->left = qfs_set_size(work->asked);
   if (work->left == 0) {
     over(c, work, QFS_NO_QUORUM);
@@ -119,7 +119,7 @@ void qfs_mend_known_start(QfsCoordinator *c, QfsMend *mend) {
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
-    message->key = g_strdup(mend->key);
+    message->key = g_strdup(repair->key);
     qfs_rpc_send(c, &c->peer[node], message, inspected, work);
   }
 }

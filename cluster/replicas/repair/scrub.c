@@ -26,10 +26,10 @@
 #define PAUSE_US (20 * 1000)
 #define PAUSE_BUSY_US (200 * 1000)
 #define LOOK_US (20 * 1000)
-/* No further than this ahead of what is being mended. */
-#define MENDS_MAX 64
+/* No further than this ahead of what is being repaired. */
+#define REPAIRS_MAX 64
 
-typedef enum { STAGE_WAITING, STAGE_PAUSE, STAGE_MENDING } Stage;
+typedef enum { STAGE_WAITING, STAGE_PAUSE, STAGE_REPAIRING } Stage;
 
 struct QfsScrub {
   guint64 id;
@@ -100,7 +100,7 @@ void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
     g_autofree char *reason =
         bad->is_chunk ? g_strdup("a chunk does not match its checksum")
                       : g_strdup_printf("the record of key \"%s\" does not match its checksum", bad->key);
-    qfs_mend_bad_row(c, peer, bad, FALSE, reason);
+    qfs_repair_bad_row(c, peer, bad, FALSE, reason);
   }
 }
 
@@ -111,7 +111,7 @@ static void take_pause(QfsCoordinator *c, QfsScrub *s) {
   s->next_us = c->env->now_us(c->env);
   if (!s->fast)
     s->next_us += c->writes.under_way.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
-  else if (c->repair.queue.length > MENDS_MAX)
+  else if (c->repair.queue.length > REPAIRS_MAX)
     s->next_us += LOOK_US;
   qfs_wake_at(c, s->next_us);
 }
@@ -194,7 +194,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->last_ms = c->env->wall_ms(c->env);
   state->last_verified = s->verify;
   state->last_bad = c->stat.bad_records + c->stat.bad_chunks - state->bad_before;
-  state->last_mended = c->stat.mended_records + c->stat.mended_chunks - state->mended_before;
+  state->last_repaired = c->stat.repaired_records + c->stat.repaired_chunks - state->repaired_before;
   state->last_lost = c->repair.lost.length;
   state->runs++;
   if (s->verify) {
@@ -202,10 +202,10 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
     if (c->config.scrubbed != NULL)
       c->config.scrubbed(c->config.scrubbed_data);
   }
-  if (state->last_bad + state->last_mended > 0)
+  if (state->last_bad + state->last_repaired > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "%s: %" G_GUINT64_FORMAT " bad rows found, %" G_GUINT64_FORMAT " rows mended",
-            s->verify ? "scrub" : "repair", state->last_bad, state->last_mended);
+            s->verify ? "scrub" : "repair", state->last_bad, state->last_repaired);
   if (c->stat.remade_directories > state->remade_told)
     qfs_log(c, G_LOG_LEVEL_WARNING, "%" G_GUINT64_FORMAT " lost directories were made anew: look at their owners and modes",
             c->stat.remade_directories - state->remade_told);
@@ -233,7 +233,7 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
     verify_chunks(c, s);
     break;
   case QFS_SCRUB_OVER:
-    s->stage = STAGE_MENDING;
+    s->stage = STAGE_REPAIRING;
     s->next_us = c->env->now_us(c->env);
     qfs_wake_at(c, s->next_us);
     break;
@@ -244,9 +244,9 @@ static void step(QfsCoordinator *c) {
   QfsScrub *s = c->scrub;
   if (!qfs_scrub_goes_on(c) || s->stage == STAGE_WAITING)
     return;
-  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= MENDS_MAX) {
+  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX) {
     next_page(c, s);
-  } else if (s->stage == STAGE_MENDING && g_queue_is_empty(&c->repair.queue)) {
+  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
     scrub_end(c, s);
   } else {
     s->next_us = c->env->now_us(c->env) + LOOK_US;
@@ -272,7 +272,7 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
     g_clear_pointer(&state->at.key, g_free);
     state->rows = 0;
     state->bad_before = c->stat.bad_records + c->stat.bad_chunks;
-    state->mended_before = c->stat.mended_records + c->stat.mended_chunks;
+    state->repaired_before = c->stat.repaired_records + c->stat.repaired_chunks;
   }
   state->verifying = verify;
   state->resumes = FALSE;

@@ -36,17 +36,17 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
   if (object == NULL) {
     object = g_new0(QfsObject, 1);
     object->id = id;
-    object->flights = g_ptr_array_new();
+    object->writes = g_ptr_array_new();
     g_hash_table_insert(c->chunks.objects, &object->id, object);
   }
   return object;
 }
 
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object) {
-  if (object->pins > 0 || object->flights->len > 0)
+  if (object->pins > 0 || object->writes->len > 0)
     return;
   g_hash_table_remove(c->chunks.objects, &object->id);
-  g_ptr_array_unref(object->flights);
+  g_ptr_array_unref(object->writes);
   g_free(object);
 }
 
@@ -79,55 +79,55 @@ void qfs_coordinator_discard(QfsCoordinator *c, QfsObjectId id) {
 
 typedef struct {
   gpointer data;
-  QfsFlightDone on_quorum, on_refused;
-} ChunkFlight;
+  QfsWriteDone on_quorum, on_refused;
+} ChunkWrite;
 
-static void chunks_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
-  ChunkFlight *cf = data;
+static void chunks_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  ChunkWrite *cf = data;
   if (cf->on_quorum != NULL)
-    cf->on_quorum(c, flight, cf->data);
+    cf->on_quorum(c, write, cf->data);
 }
 
-static QfsObjectId object_of(const QfsFlight *flight) {
-  return ((const QfsChunk *)flight->message->chunks->pdata[0])->object;
+static QfsObjectId object_of(const QfsReplicatedWrite *write) {
+  return ((const QfsChunk *)write->message->chunks->pdata[0])->object;
 }
 
-void qfs_object_add_flight(QfsCoordinator *c, QfsFlight *flight) {
-  g_ptr_array_add(qfs_object_use(c, object_of(flight))->flights, flight);
+void qfs_object_add_write(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  g_ptr_array_add(qfs_object_use(c, object_of(write))->writes, write);
 }
 
-void qfs_object_remove_flight(QfsCoordinator *c, QfsFlight *flight) {
-  QfsObject *object = qfs_object_find(c, object_of(flight));
-  if (object != NULL && g_ptr_array_remove_fast(object->flights, flight))
+void qfs_object_remove_write(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  QfsObject *object = qfs_object_find(c, object_of(write));
+  if (object != NULL && g_ptr_array_remove_fast(object->writes, write))
     qfs_object_release_if_idle(c, object);
 }
 
-static void chunks_refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
-  ChunkFlight *cf = data;
-  cf->on_refused(c, flight, cf->data);
-  qfs_object_remove_flight(c, flight);
+static void chunks_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  ChunkWrite *cf = data;
+  cf->on_refused(c, write, cf->data);
+  qfs_object_remove_write(c, write);
   g_free(cf);
 }
 
-static void chunks_complete(QfsCoordinator *c, QfsFlight *flight, gpointer data) { g_free(data); }
+static void chunks_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) { g_free(data); }
 
-QfsFlight *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
-                                  gboolean durable, gpointer data, QfsFlightDone on_quorum,
-                                  QfsFlightDone on_refused) {
+QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
+                                  gboolean durable, gpointer data, QfsWriteDone on_quorum,
+                                  QfsWriteDone on_refused) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, 0);
   message->durable = durable;
   message->chunks = chunks;
   guint64 seq = qfs_next_seq(c);
   for (guint i = 0; i < chunks->len; i++)
     ((QfsChunk *)chunks->pdata[i])->seq = seq;
-  ChunkFlight *cf = g_new0(ChunkFlight, 1);
+  ChunkWrite *cf = g_new0(ChunkWrite, 1);
   cf->data = data;
   cf->on_quorum = on_quorum;
   cf->on_refused = on_refused;
-  QfsFlight *flight = qfs_flight_start(c, message, &id.placement, 1, FALSE, cf, chunks_quorum,
+  QfsReplicatedWrite *write = qfs_write_start(c, message, &id.placement, 1, FALSE, cf, chunks_quorum,
                                        chunks_complete, on_refused ? chunks_refused : NULL);
-  qfs_object_add_flight(c, flight);
-  return flight;
+  qfs_object_add_write(c, write);
+  return write;
 }
 
 QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 version) {
@@ -135,11 +135,11 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
   QfsObject *object = qfs_object_find(c, id);
   if (object == NULL)
     return nodes;
-  for (guint i = 0; i < object->flights->len; i++) {
-    QfsFlight *flight = object->flights->pdata[i];
-    const QfsChunk *first = flight->message->chunks->pdata[0];
+  for (guint i = 0; i < object->writes->len; i++) {
+    QfsReplicatedWrite *write = object->writes->pdata[i];
+    const QfsChunk *first = write->message->chunks->pdata[0];
     if (first->version <= version)
-      nodes &= BROKEN(chunks_read_anywhere) ? ~(QfsNodeSet)0 : flight->acked;
+      nodes &= BROKEN(chunks_read_anywhere) ? ~(QfsNodeSet)0 : write->acked;
   }
   return nodes;
 }
@@ -189,7 +189,7 @@ static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 static void intent_send(QfsCoordinator *c, guint64 id) {
   /* Or a node that becomes a holder later would be given the intent again. */
   if (!BROKEN(intent_sent_again))
-    qfs_flight_forget(c, id);
+    qfs_write_forget(c, id);
   for (QfsNodeSet nodes = qfs_peers_alive(c); nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
@@ -206,10 +206,10 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
     return;
   }
   if (garbage->discard == QFS_DISCARD_OBJECT && !BROKEN(chunks_after_discard))
-    qfs_flights_end_chunks(c, garbage->id);
+    qfs_writes_end_chunks(c, garbage->id);
   QfsNodeSet nodes = qfs_holders(c, garbage->id.placement) |
                      qfs_placement_holders(garbage->id.placement, c->view.base, qfs_replicas(c)) |
-                     qfs_mover_holders(c, garbage->id.placement);
+                     qfs_rebalance_holders(c, garbage->id.placement);
   nodes &= qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
@@ -223,8 +223,8 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
 /* Some holder, perhaps one that has become one since, does not have yet what makes it garbage, and may need it until then.
  * Not by the settled mark: one write that waits for space must not keep all other space from being freed. */
 static gboolean is_told(QfsCoordinator *c, const Garbage *garbage) {
-  return (qfs_flight_is_under_way(c, garbage->seq) && !BROKEN(garbage_before_new_holders)) ||
-         (garbage->intent != 0 && qfs_flight_is_under_way(c, garbage->intent));
+  return (qfs_write_is_under_way(c, garbage->seq) && !BROKEN(garbage_before_new_holders)) ||
+         (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent));
 }
 
 void qfs_garbage_round(QfsCoordinator *c) {

@@ -6,32 +6,32 @@
 #include "storage/broken.h"
 
 static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record) {
-  return qfs_set_has(qfs_lack(c, record), node) && !BROKEN(copied_before_chunks);
+  return qfs_set_has(qfs_prerequisites_missing(c, record), node) && !BROKEN(copied_before_chunks);
 }
 
-gboolean qfs_held_add(QfsCoordinator *c, GPtrArray *held, guint node, QfsRecord *record) {
+gboolean qfs_deferred_add(QfsCoordinator *c, GPtrArray *deferred, guint node, QfsRecord *record) {
   if (!must_wait(c, node, record))
     return FALSE;
-  g_ptr_array_add(held, qfs_record_ref(record));
+  g_ptr_array_add(deferred, qfs_record_ref(record));
   return TRUE;
 }
 
-GPtrArray *qfs_held_take(QfsCoordinator *c, GPtrArray *held, guint node) {
+GPtrArray *qfs_deferred_take(QfsCoordinator *c, GPtrArray *deferred, guint node) {
   GPtrArray *ready = NULL;
-  for (guint i = 0; i < held->len;) {
-    if (must_wait(c, node, held->pdata[i])) {
+  for (guint i = 0; i < deferred->len;) {
+    if (must_wait(c, node, deferred->pdata[i])) {
       i++;
       continue;
     }
     if (ready == NULL)
       ready = qfs_records_new();
-    g_ptr_array_add(ready, g_ptr_array_steal_index(held, i));
+    g_ptr_array_add(ready, g_ptr_array_steal_index(deferred, i));
   }
-  c->writes.has_deferred |= held->len > 0;
+  c->writes.has_deferred |= deferred->len > 0;
   return ready;
 }
 
-void qfs_held_wake(QfsCoordinator *c) {
+void qfs_deferred_wake(QfsCoordinator *c) {
   c->view_dirty |= c->writes.has_deferred;
   c->writes.has_deferred = FALSE;
 }

@@ -1,10 +1,10 @@
 /* disk_space.c - writes where disks fill up.
  *
- * W holders acknowledge a write, and the others owe it: a node without room for it is asked again until it has some. If nobody
+ * A write quorum acknowledge a write, and the others owe it: a node without space for it is asked again until it has some. If nobody
  * can take its place, what it owes would grow with each write, until nothing more can be sent, and a start would wait for it.
  *
- * R1. So a write that takes room is sent only if each holder has room for it, or can be replaced.
- * R2. A node can be replaced if nodes on other disks suffice that have room for the write, and for their share of what it holds.
+ * R1. So a write that takes space is sent only if each holder has space for it, or can be replaced.
+ * R2. A node can be replaced if nodes on other disks suffice that have space for the write, and for their share of what it holds.
  * R3. A write fails with QFS_NO_SPACE by fresh figures only, and while garbage is being collected it waits, for half its time.
  */
 #include "cluster/replicas/node/node.h"
@@ -13,38 +13,38 @@
 
 #define LOOK_US (50 * 1000)
 
-/* Nodes with room for the payload, and for `further` bytes. */
-static QfsNodeSet roomy(const QfsCoordinator *c, gsize payload, guint64 further) {
+/* Nodes with space for the payload, and for `further` bytes. */
+static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 further) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
   QfsNodeSet nodes = 0;
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
     QfsReplicaStats stats = c->peer[__builtin_ctzll(rest) + 1].stats;
     stats.disk_free -= MIN(stats.disk_free, further);
-    if (qfs_node_stats_have_room(&stats, payload, replicas, files))
+    if (qfs_node_stats_have_space(&stats, payload, replicas, files))
       nodes |= rest & -rest;
   }
   return nodes;
 }
 
 /* R2. */
-gboolean qfs_room_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload) {
+gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload) {
   const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
   const guint64 share = full->stats.value_bytes / MAX(others, 1);
-  QfsNodeSet nodes = roomy(c, payload, share);
+  QfsNodeSet nodes = spacious(c, payload, share);
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->peer[i].stats.disk == full->stats.disk) /* whatever its figures of before say */
       nodes &= ~QFS_NODE_BIT(i);
   return qfs_peers_suffice(c, nodes);
 }
 
-/* Holders that have no room and can't be replaced. */
+/* Holders that have no space and can't be replaced. */
 static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
-  QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~roomy(c, payload, 0);
+  QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~spacious(c, payload, 0);
   if (full == 0 || BROKEN(full_holder_owes_more))
     return 0;
   full &= qfs_holders(c, hash);
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
-    if (qfs_room_without(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
+    if (qfs_space_without(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
       full &= ~(rest & -rest);
   return full;
 }
@@ -53,34 +53,34 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
   QfsOp *op = data;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
     peer->stats = reply->stats;
-  op->room.asked--;
+  op->space.asked--;
   qfs_op_unref(c, op);
 }
 
-gboolean qfs_room_may_come(const QfsCoordinator *c, gint64 since_us) {
+gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
   return c->chunks.garbage.length > 0 && !BROKEN(room_not_awaited) &&
          c->env->now_us(c->env) - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 
-gboolean qfs_room_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {
+gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {
   QfsNodeSet nodes = lacking(c, hash, payload);
   if (nodes == 0)
     return TRUE;
   const gint64 now_us = c->env->now_us(c->env);
-  if (op->room.asked == 0 && op->room.is_last) {
+  if (op->space.asked == 0 && op->space.is_last) {
     qfs_op_finish(c, op, QFS_NO_SPACE);
     return FALSE;
   }
-  if (op->room.asked == 0 && now_us >= op->room.again_us) {
-    op->room.is_last = !qfs_room_may_come(c, op->began_us);
-    op->room.again_us = now_us + LOOK_US;
+  if (op->space.asked == 0 && now_us >= op->space.again_us) {
+    op->space.is_last = !qfs_space_may_come(c, op->began_us);
+    op->space.again_us = now_us + LOOK_US;
     for (; nodes != 0; nodes &= nodes - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
-      op->room.asked++;
+      op->space.asked++;
       qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), told, qfs_op_ref(op));
     }
   }
-  qfs_wake_at(c, op->room.again_us);
+  qfs_wake_at(c, op->space.again_us);
   qfs_op_park(c, op);
   return FALSE;
 }

@@ -7,10 +7,10 @@ G_BEGIN_DECLS
 
 /* May so many bytes be sent to the holders of the hash? FALSE: the op is parked, or was refused
  * with QFS_NO_SPACE. */
-gboolean qfs_room_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
+gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
 /* Can the others take the place of this node, whose disk is full, and the payload? */
-gboolean qfs_room_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload);
-/* Garbage is being collected, and who lacks room since then should ask again. */
-gboolean qfs_room_may_come(const QfsCoordinator *c, gint64 since_us);
+gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload);
+/* Garbage is being collected, and who lacks space since then should ask again. */
+gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us);
 
 G_END_DECLS

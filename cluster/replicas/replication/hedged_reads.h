@@ -23,7 +23,7 @@ gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 
 void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us); /* all deadlines */
 gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us); /* usual time of a direct read there */
 QfsNodeSet qfs_listable(const QfsCoordinator *c); /* nodes whose listings count */
-/* Nodes that may answer for `hash` alone: trusted members of H(hash, B). */
+/* Nodes that may answer for `hash` alone: its trusted holders in the base set. */
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash);
 guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among); /* a node of the set; 0: it is empty */
 /* The node of a read, which may be none. */

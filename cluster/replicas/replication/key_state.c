@@ -1,6 +1,6 @@
 /* key_state.c - what is in memory of a key while something about it is under way.
  *
- * A QfsKey lives while an op plans on it or a flight of it is not complete. `acked` is then the newest
+ * A QfsKey lives while an op plans on it or a write of it is not complete. `acked` is then the newest
  * acknowledged version, so gets are answered from memory; ops plan one after another (the plan lock),
  * each on `newest`, and may be in flight together.
  */
@@ -32,7 +32,7 @@ void qfs_key_done(QfsCoordinator *c, QfsKey *key) {
   g_assert(key->planner == NULL && g_queue_is_empty(&key->waiting));
   qfs_key_bump(c, key->hash);
   if (key->have_base && key->newest == key->acked)
-    qfs_recent_note(c, key->acked, key->hash);
+    qfs_record_cache_note(c, key->acked, key->hash);
   g_hash_table_remove(c->keys, key->key);
   qfs_record_unref(key->acked);
   qfs_record_unref(key->newest);
@@ -92,14 +92,14 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
 }
 
 /* Earlier writes may be on their way still; none of them is part of a batch, which keeps its keys locked. */
-void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsFlight *refused) {
+void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused) {
   QfsRecord *newest = key->acked;
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
-    const QfsFlight *flight = link->data;
-    if (flight == refused || flight->message->type != QFS_MESSAGE_APPLY ||
+    const QfsReplicatedWrite *write = link->data;
+    if (write == refused || write->message->type != QFS_MESSAGE_APPLY ||
         BROKEN(refused_forgets_others))
       continue;
-    QfsRecord *record = flight->message->records->pdata[0];
+    QfsRecord *record = write->message->records->pdata[0];
     if (strcmp(record->key, key->key) == 0 && qfs_record_compare(record, newest) > 0)
       newest = record;
   }

@@ -10,7 +10,7 @@ G_BEGIN_DECLS
 typedef struct {
   char *key;
   guint64 hash;
-  guint uses;             /* ops that plan or wait, flights not complete */
+  guint uses;             /* ops that plan or wait, writes not complete */
   QfsOp *planner;
   GQueue waiting;         /* QfsOp wanting to plan */
   gboolean have_base;     /* acked and newest mean something */
@@ -28,24 +28,24 @@ gboolean qfs_key_lock(QfsKey *key, QfsOp *op);
 gboolean qfs_key_wait_acked(QfsKey *key, QfsOp *op);
 void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record);
 /* The newest version was in `refused`, which nobody has: what was sent before it is the newest. */
-void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsFlight *refused);
+void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused);
 void qfs_key_set_base(QfsKey *key, QfsRecord *record);
 void qfs_key_unlock(QfsCoordinator *c, QfsKey *key, QfsOp *op);
 guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash);  /* changes whenever the key's state may have */
 void qfs_key_bump(QfsCoordinator *c, guint64 hash);
 
 /* The node's row of the key goes back to the acknowledged version: what is in flight is to be sent there (again). Nothing
- * is sent before the next qfs_flights_dispatch. */
-void qfs_flights_lost_row(QfsCoordinator *c, const QfsKey *key, guint node);
+ * is sent before the next qfs_writes_dispatch. */
+void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node);
 
 /* ---- versions used lately: record_cache.c ---- */
 
-void qfs_recent_init(QfsCoordinator *c);
-void qfs_recent_clear(QfsCoordinator *c);
+void qfs_record_cache_init(QfsCoordinator *c);
+void qfs_record_cache_clear(QfsCoordinator *c);
 /* What is certainly the newest acknowledged version, as if read now; borrowed, NULL: to be read. */
-QfsRecord *qfs_recent_find(QfsCoordinator *c, const char *key, guint64 hash);
+QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 hash);
 /* `record` (may be NULL) is the newest acknowledged version as of the key's counter now. */
-void qfs_recent_note(QfsCoordinator *c, QfsRecord *record, guint64 hash);
+void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash);
 
 /* ---- the newest record of a key: read_record.c ---- */
 

@@ -195,7 +195,7 @@ static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet 
   return TRUE;
 }
 
-/* It brings next to nothing, and what is on its way may wait for the room that it makes. */
+/* It brings next to nothing, and what is on its way may wait for the space that it makes. */
 static gboolean removes(const QfsOp *op) {
   return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE && !BROKEN(delete_waits_for_room);
 }
@@ -204,7 +204,7 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
   if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty) {
     if (keys_have_quorum(c, op, silent)) {
-      if ((c->writes.bytes < QFS_FLIGHT_BYTES_MAX || removes(op)) && c->writes.under_way.length < QFS_FLIGHTS_MAX)
+      if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) && c->writes.under_way.length < QFS_WRITES_MAX)
         return TRUE;
       qfs_wake_at(c, c->env->now_us(c->env) + FULL_LOOK_US); /* who is it that we wait for? */
       qfs_op_park_behind_others(c, op);

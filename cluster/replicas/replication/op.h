@@ -35,8 +35,8 @@ struct QfsOp {
   struct {
     guint asked;      /* nodes whose figures are awaited */
     gint64 again_us;  /* not asked again before */
-    gboolean is_last; /* if there is no room by the figures asked for last, there is none */
-  } room;             /* disk_space.c */
+    gboolean is_last; /* if there is no space by the figures asked for last, there is none */
+  } space;             /* disk_space.c */
   guint64 reserved;   /* bytes of the store's size: quota.h */
 
   /* For the code that serves the request. */

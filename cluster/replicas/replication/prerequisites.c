@@ -8,20 +8,20 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-QfsNodeSet qfs_lack_chunks(QfsCoordinator *c, QfsObjectId id, guint64 seq) {
+QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq) {
   const QfsObject *object = qfs_object_is_none(id) ? NULL : qfs_object_find(c, id);
   QfsNodeSet lack = 0;
-  for (guint i = 0; object != NULL && i < object->flights->len; i++) {
-    QfsFlight *chunks = object->flights->pdata[i];
+  for (guint i = 0; object != NULL && i < object->writes->len; i++) {
+    QfsReplicatedWrite *chunks = object->writes->pdata[i];
     if (chunks->seq < seq && !(BROKEN(chunks_ack_at_one) && chunks->acked != 0))
-      lack |= qfs_flight_targets(c, chunks) & ~chunks->acked;
+      lack |= qfs_write_targets(c, chunks) & ~chunks->acked;
   }
   return lack;
 }
 
-static gboolean has_hash(const QfsFlight *flight, guint64 hash) {
-  for (guint i = 0; i < flight->n_hashes; i++)
-    if (flight->hashes[i] == hash)
+static gboolean has_hash(const QfsReplicatedWrite *write, guint64 hash) {
+  for (guint i = 0; i < write->n_hashes; i++)
+    if (write->hashes[i] == hash)
       return TRUE;
   return FALSE;
 }
@@ -29,74 +29,74 @@ static gboolean has_hash(const QfsFlight *flight, guint64 hash) {
 static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
   QfsNodeSet lack = 0;
   for (guint i = 0; i < c->writes.intents->len; i++) {
-    const QfsFlight *intent = c->writes.intents->pdata[i];
+    const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     if (intent->seq < seq && has_hash(intent, hash))
       lack |= qfs_key_targets(c, hash) & ~intent->acked;
   }
   return lack;
 }
 
-QfsNodeSet qfs_lack(QfsCoordinator *c, const QfsRecord *record) {
-  const QfsNodeSet lack = qfs_lack_chunks(c, record->object, record->seq);
+QfsNodeSet qfs_prerequisites_missing(QfsCoordinator *c, const QfsRecord *record) {
+  const QfsNodeSet lack = qfs_prerequisite_chunks_missing(c, record->object, record->seq);
   return c->writes.intents->len == 0 ? lack : lack | lack_intents(c, qfs_key_hash(record->key), record->seq);
 }
 
-static gboolean is_part_of(const QfsFlight *flight, const QfsFlight *intent) {
-  return flight->message->type == QFS_MESSAGE_COMMIT && flight->message->id == intent->seq;
+static gboolean is_part_of(const QfsReplicatedWrite *write, const QfsReplicatedWrite *intent) {
+  return write->message->type == QFS_MESSAGE_COMMIT && write->message->id == intent->seq;
 }
 
 /* Later versions of what is obsolete: a node that has these takes no record any more whose chunks it will not get. */
-static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsFlight *flight) {
+static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   QfsNodeSet lack = 0;
   for (GList *link = c->writes.under_way.tail; link != NULL; link = link->prev) {
-    const QfsFlight *later = link->data;
-    if (later->seq <= flight->seq)
+    const QfsReplicatedWrite *later = link->data;
+    if (later->seq <= write->seq)
       break;
     if (later->message->records == NULL || later->message->type == QFS_MESSAGE_INTENT)
       continue;
-    for (guint i = 0; i < flight->n_hashes; i++)
-      if (has_hash(later, flight->hashes[i]))
-        lack |= qfs_key_targets(c, flight->hashes[i]) & ~later->acked;
+    for (guint i = 0; i < write->n_hashes; i++)
+      if (has_hash(later, write->hashes[i]))
+        lack |= qfs_key_targets(c, write->hashes[i]) & ~later->acked;
   }
   return lack;
 }
 
-QfsNodeSet qfs_flight_lack(QfsCoordinator *c, const QfsFlight *flight) {
-  const GPtrArray *records = flight->message->records;
-  QfsNodeSet lack = flight->obsolete && !BROKEN(obsolete_not_held) ? lack_newer(c, flight) : 0;
-  if (flight->message->type == QFS_MESSAGE_INTENT)
+QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  const GPtrArray *records = write->message->records;
+  QfsNodeSet lack = write->obsolete && !BROKEN(obsolete_not_held) ? lack_newer(c, write) : 0;
+  if (write->message->type == QFS_MESSAGE_INTENT)
     return 0; /* it is no change yet */
   for (guint i = 0; records != NULL && i < records->len; i++)
     lack |= BROKEN(record_before_chunks)
                 ? 0
-                : qfs_lack_chunks(c, ((const QfsRecord *)records->pdata[i])->object, flight->seq);
+                : qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object, write->seq);
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
-    const QfsFlight *intent = c->writes.intents->pdata[i];
-    if (is_part_of(flight, intent)) /* it goes to the same nodes */
+    const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
+    if (is_part_of(write, intent)) /* it goes to the same nodes */
       lack |= BROKEN(part_before_intent) ? 0 : ~intent->acked;
-    else if (intent->seq < flight->seq && !BROKEN(write_before_intent))
-      for (guint k = 0; k < flight->n_hashes; k++)
-        if (has_hash(intent, flight->hashes[k]))
-          lack |= qfs_key_targets(c, flight->hashes[k]) & ~intent->acked;
+    else if (intent->seq < write->seq && !BROKEN(write_before_intent))
+      for (guint k = 0; k < write->n_hashes; k++)
+        if (has_hash(intent, write->hashes[k]))
+          lack |= qfs_key_targets(c, write->hashes[k]) & ~intent->acked;
   }
   return lack;
 }
 
-gboolean qfs_flight_names(const QfsFlight *flight, QfsObjectId id) {
-  const GPtrArray *records = flight->message->records;
+gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id) {
+  const GPtrArray *records = write->message->records;
   for (guint i = 0; records != NULL && i < records->len; i++)
     if (qfs_object_equal(((const QfsRecord *)records->pdata[i])->object, id))
       return TRUE;
   return FALSE;
 }
 
-gboolean qfs_flight_waits_for(const QfsFlight *flight, const QfsFlight *first) {
+gboolean qfs_write_waits_for(const QfsReplicatedWrite *write, const QfsReplicatedWrite *first) {
   if (first->message->chunks != NULL)
-    return qfs_flight_names(flight, ((const QfsChunk *)first->message->chunks->pdata[0])->object);
-  if (first->message->type != QFS_MESSAGE_INTENT || flight->message->records == NULL)
+    return qfs_write_names(write, ((const QfsChunk *)first->message->chunks->pdata[0])->object);
+  if (first->message->type != QFS_MESSAGE_INTENT || write->message->records == NULL)
     return FALSE;
-  for (guint i = 0; i < flight->n_hashes && !is_part_of(flight, first); i++)
-    if (has_hash(first, flight->hashes[i]))
+  for (guint i = 0; i < write->n_hashes && !is_part_of(write, first); i++)
+    if (has_hash(first, write->hashes[i]))
       return TRUE;
-  return is_part_of(flight, first);
+  return is_part_of(write, first);
 }

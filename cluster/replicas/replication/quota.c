@@ -1,7 +1,7 @@
 /* quota.c - see quota.h. */
 #include "cluster/replicas/coordinator_private.h"
 
-/* One write(2). That a value of gigabytes had no room says nothing of others. */
+/* One write(2). That a value of gigabytes had no space says nothing of others. */
 #define LONGEST_TOLD (1u << 20)
 
 /* Each value is at K nodes, or at all there are. */
@@ -61,7 +61,7 @@ void qfs_quota_settled(QfsCoordinator *c) {
   const gboolean is_still = g_queue_is_empty(&c->writes.under_way) && c->settle.n_issued == c->settle.n_issued_at_start;
   /* Who is away has copies that the others lack. */
   const gboolean is_complete = (c->view.base & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
-  const gboolean is_in_place = c->rebalance.run == NULL && !qfs_mover_is_due(c) && c->strays.run == NULL && !qfs_tidy_is_due(c);
+  const gboolean is_in_place = c->rebalance.run == NULL && !qfs_rebalance_is_due(c) && c->strays.run == NULL && !qfs_strays_are_due(c);
   if (is_still && is_complete && is_in_place) {
     c->quota.used = counted_by_nodes(c);
     c->quota.is_known = TRUE;

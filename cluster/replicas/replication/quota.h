@@ -5,8 +5,8 @@
  *
  * Invariants
  *  U1. `used` follows each acknowledgement. It begins with what the nodes count, and is that again whenever nothing is under
- *      way, so that what was recovered, mended or given up without a request is in it then.
- *  U2. A write that makes its value longer reserves that before anything is sent: writes at the same time do not share room.
+ *      way, so that what was recovered, repaired or given up without a request is in it then.
+ *  U2. A write that makes its value longer reserves that before anything is sent: writes at the same time do not share space.
  *  U3. What adds nothing is never refused.
  */
 #pragma once
@@ -19,11 +19,11 @@ typedef struct {
   gboolean is_known;
   guint64 used;     /* as long as it is known */
   guint64 reserved; /* by writes that are not acknowledged */
-  guint64 refused;  /* the shortest write that was refused since one of its length had room; 0: none */
+  guint64 refused;  /* the shortest write that was refused since one of its length had space; 0: none */
 } QfsQuota;
 
 guint64 qfs_quota_used(const QfsCoordinator *c);
-/* Bytes of a write that was refused, and would be again; 0: none, or there is room for it by now. */
+/* Bytes of a write that was refused, and would be again; 0: none, or there is space for it by now. */
 guint64 qfs_quota_lacks(const QfsCoordinator *c);
 /* Does the write fit? FALSE: the op was answered. TRUE: what it adds is reserved, once, until the op ends or qfs_quota_release. */
 gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write);

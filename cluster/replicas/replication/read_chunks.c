@@ -125,7 +125,7 @@ void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint 
                      QfsNodeSet bad_at, QfsReadDone done, gpointer data) {
   ChunkRead *cr = g_new0(ChunkRead, 1);
   cr->record = qfs_record_ref(record);
-  cr->not_at = (nodes & ~bad_at) != 0 ? bad_at : 0; /* when all were met they may have been mended */
+  cr->not_at = (nodes & ~bad_at) != 0 ? bad_at : 0; /* when all were met they may have been repaired */
   cr->missing = qfs_chunks_new();
   cr->done = done;
   cr->data = data;

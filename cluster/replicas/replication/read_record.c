@@ -3,7 +3,7 @@
  * From memory when something about the key is in flight, else from one in-sync node. The key's counter is
  * read before and compared after: if anything was sent or forgotten meanwhile the read is done again
  * (C3). An absent row is confirmed by a second holder, because a damaged page can hide a row. When no
- * node holds the key for certain, a majority of the holders of every set since S was whole is asked.
+ * node holds the key for certain, a majority of the holders of every set since the in-sync set was whole is asked.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -105,7 +105,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   if (read->record != NULL) {
     if (fetch->base)
-      qfs_recent_note(c, read->record, fetch->hash);
+      qfs_record_cache_note(c, read->record, fetch->hash);
     fetch_end(c, fetch, QFS_OK, read->record);
     return;
   }
@@ -116,7 +116,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 /* ---- majority read ---- */
 
 /* Is what was found the newest? Of every set from the one on that it was written under, enough holders must have answered
- * to meet any W of them. What was written before is older (C2); rows from before the phase prove nothing, they may be
+ * to meet any write quorum of them. What was written before is older (C2); rows from before the phase prove nothing, they may be
  * leftovers of an earlier time as stand-in; but what the start found that the phase began with is the newest that was
  * acknowledged, or newer. */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
@@ -134,7 +134,7 @@ static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   return TRUE;
 }
 
-static void written_back(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void written_back(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   Fetch *fetch = data;
   c->stat.written_back++;
   fetch_end(c, fetch, QFS_OK, fetch->best);
@@ -159,7 +159,7 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   g_ptr_array_add(message->records, copy);
   qfs_record_unref(fetch->best);
   fetch->best = qfs_record_ref(copy);
-  qfs_flight_start(c, message, &fetch->hash, 1, FALSE, fetch, written_back, NULL, NULL);
+  qfs_write_start(c, message, &fetch->hash, 1, FALSE, fetch, written_back, NULL, NULL);
 }
 
 static void majority_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -215,7 +215,7 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
     majority_start(c, fetch);
     return;
   }
-  QfsRecord *known = fetch->base ? qfs_recent_find(c, fetch->key, fetch->hash) : NULL;
+  QfsRecord *known = fetch->base ? qfs_record_cache_find(c, fetch->key, fetch->hash) : NULL;
   if (known != NULL) {
     g_autoptr(QfsRecord) held = qfs_record_ref(known);
     fetch_end(c, fetch, QFS_OK, held);

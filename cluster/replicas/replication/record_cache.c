@@ -16,29 +16,29 @@ typedef struct {
   guint64 counter, epoch;
   gsize size;
   GList link; /* in c->record_cache.order, the one used last at its head */
-} Recent;
+} Cached;
 
-static void recent_free(gpointer data) {
-  Recent *recent = data;
+static void cached_free(gpointer data) {
+  Cached *recent = data;
   qfs_record_unref(recent->record);
-  g_slice_free(Recent, recent);
+  g_slice_free(Cached, recent);
 }
 
-void qfs_recent_init(QfsCoordinator *c) {
-  c->record_cache.by_key = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, recent_free);
+void qfs_record_cache_init(QfsCoordinator *c) {
+  c->record_cache.by_key = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, cached_free);
   g_queue_init(&c->record_cache.order);
 }
 
-void qfs_recent_clear(QfsCoordinator *c) { g_clear_pointer(&c->record_cache.by_key, g_hash_table_unref); }
+void qfs_record_cache_clear(QfsCoordinator *c) { g_clear_pointer(&c->record_cache.by_key, g_hash_table_unref); }
 
-static void drop(QfsCoordinator *c, Recent *recent) {
+static void drop(QfsCoordinator *c, Cached *recent) {
   c->record_cache.bytes -= recent->size;
   g_queue_unlink(&c->record_cache.order, &recent->link);
   g_hash_table_remove(c->record_cache.by_key, recent->record->key);
 }
 
-QfsRecord *qfs_recent_find(QfsCoordinator *c, const char *key, guint64 hash) {
-  Recent *recent = g_hash_table_lookup(c->record_cache.by_key, key);
+QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 hash) {
+  Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
   if (recent == NULL)
     return NULL;
   if (recent->epoch != c->view.epoch ||
@@ -52,18 +52,18 @@ QfsRecord *qfs_recent_find(QfsCoordinator *c, const char *key, guint64 hash) {
 }
 
 static gsize size_of(const QfsRecord *record) {
-  return sizeof(Recent) + sizeof *record + strlen(record->key) + g_bytes_get_size(record->tail) +
+  return sizeof(Cached) + sizeof *record + strlen(record->key) + g_bytes_get_size(record->tail) +
          g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
 }
 
-void qfs_recent_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
+void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
   gsize size = qfs_record_exists(record) ? size_of(record) : 0;
-  if (size == 0 || size > c->config.recent_bytes / 16)
+  if (size == 0 || size > c->config.record_cache_bytes / 16)
     return;
-  Recent *recent = g_hash_table_lookup(c->record_cache.by_key, record->key);
+  Cached *recent = g_hash_table_lookup(c->record_cache.by_key, record->key);
   if (recent != NULL)
     drop(c, recent);
-  recent = g_slice_new0(Recent);
+  recent = g_slice_new0(Cached);
   recent->record = qfs_record_ref(record);
   recent->counter = qfs_key_counter(c, hash);
   recent->epoch = c->view.epoch;
@@ -72,6 +72,6 @@ void qfs_recent_note(QfsCoordinator *c, QfsRecord *record, guint64 hash) {
   g_hash_table_insert(c->record_cache.by_key, record->key, recent);
   g_queue_push_head_link(&c->record_cache.order, &recent->link);
   c->record_cache.bytes += size;
-  while (c->record_cache.bytes > c->config.recent_bytes)
+  while (c->record_cache.bytes > c->config.record_cache_bytes)
     drop(c, g_queue_peek_tail(&c->record_cache.order));
 }

@@ -1,10 +1,10 @@
 /* rest.c - the nodes know when everything is settled, so that a start can do without any minority of them.
  *
- * A version is acknowledged when W of its K holders have it, and settled when all have. A start that misses W holders of a key
+ * A version is acknowledged when a write quorum of its K holders has it, and settled when all have. A start that misses a write quorum of a key
  * can't tell whether they have a version that was acknowledged and not settled: the key is blocked (view.c). Of a store that
  * was at rest it can tell.
  *
- * T1. When everything is settled the members of S are told so (SYNC): there was no operation above the number `rested` that is
+ * T1. When everything is settled the in-sync nodes are told so (SYNC): there was no operation above the number `rested` that is
  *     not settled.
  * T2. Before anything after that is acknowledged or shown a majority of the nodes is told (WAKE) that there is something: the
  *     number `woken` of the first operation, which is greater. What is to be durable waits until a majority has that on
@@ -39,8 +39,8 @@ static gboolean is_a_disk_full(const QfsCoordinator *c) {
 
 /* T5. */
 gboolean qfs_may_rest(const QfsCoordinator *c) {
-  const QfsNodeSet roomy = qfs_peers_alive(c) & ~c->stays_full;
-  return !is_a_disk_full(c) || qfs_view_has_majority(c, roomy & (roomy - 1));
+  const QfsNodeSet spacious = qfs_peers_alive(c) & ~c->stays_full;
+  return !is_a_disk_full(c) || qfs_view_has_majority(c, spacious & (spacious - 1));
 }
 
 /* ---- beginning and ending a rest ---- */
@@ -48,7 +48,7 @@ gboolean qfs_may_rest(const QfsCoordinator *c) {
 static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (reply == NULL || qfs_peer_reply_ok(c, peer, reply) || reply->status != QFS_NO_SPACE)
     return;
-  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US; /* qfs_flights_tick asks again */
+  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US; /* qfs_writes_tick asks again */
   qfs_wake_at(c, c->writes.full_retry_us);
 }
 
@@ -99,7 +99,7 @@ void qfs_rest_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
 }
 
 gboolean qfs_rest_begin(QfsCoordinator *c) {
-  if (((!qfs_is_settled(c) || c->view.n_passed > 0) && !BROKEN(rest_before_settled)) ||
+  if (((!qfs_is_settled(c) || c->view.n_partial_starts > 0) && !BROKEN(rest_before_settled)) ||
       !qfs_may_rest(c))
     return FALSE;
   c->rest.awake = FALSE;
@@ -116,14 +116,14 @@ void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta) {
 
 /* T3. */
 static gboolean was_at_rest(const QfsCoordinator *c) {
-  const QfsNodeSet present = qfs_unite_present(c);
+  const QfsNodeSet present = qfs_degraded_start_present(c);
   guint64 woken = 0, rested = 0;
   for (QfsNodeSet rest = present; rest != 0; rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
     woken = MAX(woken, meta->woken);
     rested = MAX(rested, meta->rested);
   }
-  return rested != 0 && rested >= woken && c->view.n_passed == 0 && qfs_view_is_majority(&c->view, present);
+  return rested != 0 && rested >= woken && c->view.n_partial_starts == 0 && qfs_view_is_majority(&c->view, present);
 }
 
 void qfs_rest_consider_start(QfsCoordinator *c) {

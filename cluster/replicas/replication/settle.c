@@ -1,6 +1,6 @@
 /* settle.c - moves the settled mark: in rounds, every in-sync node makes all that it has durable.
  *
- * A round takes the mark m below which every flight is complete, asks all of S to put everything on
+ * A round takes the mark m below which every write is complete, asks all in-sync nodes to put everything on
  * stable storage and to remember m, and when all of them have, m is settled (C5). The nodes learn that
  * by the next round, or by one more when it gets quiet. A node's own mark is durable before the settled
  * one is: a file that shows less than the settled mark is an older copy.
@@ -20,7 +20,7 @@ void qfs_settle_soon(QfsCoordinator *c) {
 }
 
 void qfs_settle_dirty(QfsCoordinator *c) {
-  if (c->writes.bytes > QFS_FLIGHT_BYTES_MAX / 2 && !c->settle.is_running) {
+  if (c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->settle.is_running) {
     qfs_settle_soon(c);
     return;
   }
@@ -41,10 +41,10 @@ static void settle_finish(QfsCoordinator *c) {
   if (c->settle.rested != 0)
     c->rest.rested_told = c->settle.rested;
   qfs_quota_settled(c);
-  qfs_flights_settled(c);
+  qfs_writes_settled(c);
   qfs_garbage_collect(c);
-  if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_mover_is_due(c) ||
-      qfs_tidy_is_due(c) || c->view.n_unsettled > 1 || c->view.n_passed > 0)
+  if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
+      qfs_strays_are_due(c) || c->view.n_unsettled > 1 || c->view.n_partial_starts > 0)
     c->view_dirty = TRUE; /* the list of unsettled sets may shrink */
   gboolean again =
       !qfs_is_settled(c) || c->settle.told < c->settled || (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
@@ -77,7 +77,7 @@ static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 }
 
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
-  QfsFlight *first = g_queue_peek_head(&c->writes.under_way);
+  QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
   *out_issued = c->settle.n_issued - g_queue_get_length(&c->writes.under_way);
   return first != NULL && !BROKEN(settle_past_flights) ? first->seq - 1 : c->last_seq;
 }
@@ -88,8 +88,8 @@ void qfs_settle_now(QfsCoordinator *c) {
     return;
   if (!BROKEN(full_node_keeps_unsettled))
     qfs_peers_leave_full(c);
-  /* All of S must take part: wait until the view has dropped who is away. And nobody else may think that it
-   * is of S: nodes may remember a proposal that was given up and named them, and the next start may go by it;
+  /* All in-sync nodes must take part: wait until the view has dropped who is away. And nobody else may think that it
+   * is of the in-sync set: nodes may remember a proposal that was given up and named them, and the next start may go by it;
    * then a mark that moved without them makes them look like older copies. */
   QfsNodeSet members = c->view.in_sync;
   if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL || c->blocked ||

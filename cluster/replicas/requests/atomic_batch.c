@@ -1,6 +1,6 @@
 /* atomic_batch.c - several keys changed in one step, behind an intent.
  *
- *   intent on W holders of all -> commit on W holders of all
+ *   intent on a write quorum of all -> commit on a write quorum of all
  *
  * The intent is the commit point: a holder that has it applies its part when told, and recovery rolls forward every
  * intent that it finds, so after a crash all parts are there or none. Only records move; chunks stay where
@@ -24,38 +24,38 @@ static void release_keys(const QfsTransaction *t) {
     qfs_key_done(t->c, qfs_transaction_key(t, i));
 }
 
-static void committed(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
-  qfs_garbage_add_intent(c, flight->seq, flight->message->id);
-  qfs_commit_acknowledged(((QfsOp *)data)->extra, flight->seq);
+static void committed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  qfs_garbage_add_intent(c, write->seq, write->message->id);
+  qfs_commit_acknowledged(((QfsOp *)data)->extra, write->seq);
 }
 
-static void complete(QfsCoordinator *c, QfsFlight *flight, gpointer data) { qfs_op_unref(c, data); }
+static void complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) { qfs_op_unref(c, data); }
 
-static void commit_complete(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void commit_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   release_keys(((QfsOp *)data)->extra);
   qfs_op_unref(c, data);
 }
 
-static void intended(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, 0);
-  message->durable = flight->message->durable;
-  message->id = flight->message->id;
-  /* The rows carry the number of the flight that brings them: catch-up goes by it. */
+  message->durable = write->message->durable;
+  message->id = write->message->id;
+  /* The rows carry the number of the write that brings them: catch-up goes by it. */
   guint64 seq = qfs_next_seq(c);
   message->records = qfs_records_new();
-  for (guint i = 0; i < flight->n_hashes; i++) { /* without what the intent carries beside */
-    QfsRecord *copy = qfs_record_copy(flight->message->records->pdata[i]);
+  for (guint i = 0; i < write->n_hashes; i++) { /* without what the intent carries beside */
+    QfsRecord *copy = qfs_record_copy(write->message->records->pdata[i]);
     copy->seq = seq;
     g_ptr_array_add(message->records, copy);
   }
-  qfs_flight_start(c, message, flight->hashes, flight->n_hashes, TRUE, qfs_op_ref(data), committed, commit_complete, NULL);
+  qfs_write_start(c, message, write->hashes, write->n_hashes, TRUE, qfs_op_ref(data), committed, commit_complete, NULL);
 }
 
-static void refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const QfsTransaction *t = op->extra;
   for (guint i = 0; i < t->txn.n_writes; i++) /* nobody built on these versions */
-    qfs_key_take_back(c, qfs_transaction_key(t, i), flight);
+    qfs_key_take_back(c, qfs_transaction_key(t, i), write);
   release_keys(t);
   qfs_op_finish(c, op, QFS_NO_SPACE);
   qfs_op_release(c, op);
@@ -100,7 +100,7 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
   }
 }
 
-static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsFlight *intent, QfsNodeSet targets) {
+static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWrite *intent, QfsNodeSet targets) {
   if (BROKEN(intent_carries_nothing) ||
       (BROKEN(complete_intents_forgotten) && !g_ptr_array_find(c->writes.intents, intent, NULL)))
     return FALSE;
@@ -117,7 +117,7 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
     const GPtrArray *earlier = g_hash_table_lookup(c->writes.intents_of, own->key);
     for (guint k = 0; earlier != NULL && k < earlier->len; k++)
       if (is_to_be_carried(c, earlier->pdata[k], targets))
-        carry_records(&carrier, ((const QfsFlight *)earlier->pdata[k])->message->records);
+        carry_records(&carrier, ((const QfsReplicatedWrite *)earlier->pdata[k])->message->records);
   }
   if (carrier.records->len - carrier.n_own > CARRIED_MAX)
     qfs_settle_soon(c);
@@ -125,8 +125,8 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
 }
 
 static QfsNodeSet targets_of(QfsCoordinator *c, const guint64 *hashes, guint n) {
-  const QfsFlight probe = {.hashes = (guint64 *)hashes, .n_hashes = n};
-  return qfs_flight_targets(c, &probe);
+  const QfsReplicatedWrite probe = {.hashes = (guint64 *)hashes, .n_hashes = n};
+  return qfs_write_targets(c, &probe);
 }
 
 void qfs_commit_batch(QfsTransaction *t) {
@@ -147,5 +147,5 @@ void qfs_commit_batch(QfsTransaction *t) {
   QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_INTENT);
   message->id = c->last_seq;
   carry_earlier(c, message, targets_of(c, hashes, n));
-  qfs_flight_start(c, message, hashes, n, FALSE, qfs_op_ref(t->op), intended, complete, refused);
+  qfs_write_start(c, message, hashes, n, FALSE, qfs_op_ref(t->op), intended, complete, refused);
 }

@@ -76,17 +76,17 @@ gboolean qfs_commit_has_space(QfsTransaction *t) {
   if (!qfs_quota_admits(t->c, t->op, write))
     return FALSE;
   return !qfs_record_exists(write->record) || frees_space(write) || t->txn.is_promised ||
-         qfs_room_for(t->c, t->op, qfs_transaction_key(t, 0)->hash, g_bytes_get_size(write->record->tail));
+         qfs_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash, g_bytes_get_size(write->record->tail));
 }
 
-static void record_on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void record_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsTransaction *t = ((QfsOp *)data)->extra;
   if (t->chunks.rows != NULL)
     qfs_chunks_retire(t);
-  qfs_commit_acknowledged(t, flight->seq);
+  qfs_commit_acknowledged(t, write->seq);
 }
 
-static void record_complete(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsTransaction *t = ((QfsOp *)data)->extra;
   qfs_chunks_close(t);
   qfs_object_unstage(c, t->txn.record->object);
@@ -94,14 +94,14 @@ static void record_complete(QfsCoordinator *c, QfsFlight *flight, gpointer data)
 }
 
 /* Every disk that it could have gone to is full. A later write that builds on it may still show it. */
-static void record_refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const QfsTransaction *t = op->extra;
   QfsKey *key = qfs_transaction_key(t, 0);
   const gboolean is_last = key->newest == t->txn.writes[0].record;
   const gboolean is_built_on = !is_last || (key->planner != NULL && key->planner->sent);
   if (is_last)
-    qfs_key_take_back(c, key, flight);
+    qfs_key_take_back(c, key, write);
   qfs_op_finish(c, op, is_built_on ? QFS_UNKNOWN : QFS_NO_SPACE);
   qfs_op_release(c, op);
   qfs_op_unref(c, op);
@@ -112,19 +112,19 @@ void qfs_commit_record(QfsTransaction *t) {
   /* A record whose chunks are stored is not taken back: it takes the reserve, or waits for space. */
   const gboolean has_chunks = t->chunks.rows != NULL;
   message->is_overdue = has_chunks || t->txn.is_promised;
-  message->makes_room = !has_chunks && frees_space(&t->txn.writes[0]);
-  qfs_flight_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op), record_on_quorum,
+  message->makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
+  qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op), record_on_quorum,
                    record_complete, has_chunks ? NULL : record_refused);
   qfs_op_unlock_keys(t->c, t->op);
 }
 
 /* ---- a version that stays ---- */
 
-static void confirmed(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void confirmed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   qfs_commit_answer(((QfsOp *)data)->extra);
 }
 
-static void confirmed_everywhere(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void confirmed_everywhere(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   qfs_op_unref(c, data);
 }
 
@@ -148,6 +148,6 @@ void qfs_commit_confirm(QfsTransaction *t) {
   qfs_record_unref(t->txn.record);
   t->txn.record = qfs_record_ref(record);
   t->op->sent = TRUE;
-  qfs_flight_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere, NULL);
+  qfs_write_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere, NULL);
   qfs_op_release(c, t->op);
 }

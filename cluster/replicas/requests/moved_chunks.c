@@ -3,7 +3,7 @@
  * Chunks are at the holders of the key that their object was made for, which is its home; a record is at those of its
  * own key. At home whoever has a record has all its chunk rows that are not settled (replicated_write.c). Elsewhere nobody need
  * have any, and after a loss of power a record could be all that is left of a value. So what a record away from home names
- * is on stable storage at W holders before anybody gets the record: it is synced before a record leaves, or before pieces
+ * is on stable storage at a write quorum before anybody gets the record: it is synced before a record leaves, or before pieces
  * staged for a link are published where that leads (here). Later writes ask for it (write_chunks.c, recovery.c).
  */
 #include "cluster/replicas/requests/transaction.h"

@@ -22,7 +22,7 @@ typedef struct {
   guint left, tries;
   guint64 base_epoch;      /* `left` was reckoned by the base of this view */
   QfsStatus status;
-  gboolean mending;        /* a bad row was met */
+  gboolean repairing;        /* a bad row was met */
   gboolean whole;          /* with data and tombstones */
   gboolean more;
   gboolean partial;        /* of a file that is looked for: too few nodes answer to say that there is none */
@@ -181,7 +181,7 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
     if (read->bad != NULL && c->peer[read->node].state == PEER_TRUSTED &&
         c->peer[read->node].incarnation == read->incarnation) {
       QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
-      page->mending = TRUE;
+      page->repairing = TRUE;
     } else if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED &&
         qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(read->node)))
       qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed", read->corrupt);
@@ -208,8 +208,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_mute(c);
   guint base = qfs_set_size(c->view.base),
         need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_too_few);
-  if (qfs_set_size(trusted) < need && page->mending && !g_queue_is_empty(&c->repair.queue)) {
-    page->mending = FALSE;
+  if (qfs_set_size(trusted) < need && page->repairing && !g_queue_is_empty(&c->repair.queue)) {
+    page->repairing = FALSE;
     page->failed = 0;
     qfs_waiters_add(&c->repair.waiters, page_again, page); /* the others do not suffice */
     return;

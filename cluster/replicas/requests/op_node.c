@@ -202,7 +202,7 @@ static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
       return FALSE;
   }
   if (sync->everywhere) {
-    /* W of any holders that a key can have within S. */
+    /* A write quorum of any holders that a key can have within the in-sync set. */
     guint holders = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
     guint missing = qfs_set_size(c->view.in_sync & ~sync->synced);
     return missing + quorum <= holders;
@@ -230,26 +230,26 @@ static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   g_free(sync);
 }
 
-static gboolean concerns(const Sync *sync, const QfsFlight *flight) {
+static gboolean concerns(const Sync *sync, const QfsReplicatedWrite *write) {
   if (sync->everywhere)
     return TRUE;
-  for (guint i = 0; i < flight->n_hashes; i++)
+  for (guint i = 0; i < write->n_hashes; i++)
     for (guint j = 0; j < sync->n_hashes; j++)
-      if (flight->hashes[i] == sync->hashes[j])
+      if (write->hashes[i] == sync->hashes[j])
         return TRUE;
   return FALSE;
 }
 
-/* A barrier at a holder covers what it had applied before: for flights that are acknowledged and not
+/* A barrier at a holder covers what it had applied before: for writes that are acknowledged and not
  * complete only those holders count that had acknowledged before the barrier was sent. */
 static void note_lagging(QfsCoordinator *c, Sync *sync) {
   sync->lagging = g_array_new(FALSE, FALSE, sizeof(Lagging));
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
-    QfsFlight *flight = link->data;
-    if (!flight->quorum || !concerns(sync, flight))
+    QfsReplicatedWrite *write = link->data;
+    if (!write->quorum || !concerns(sync, write))
       continue;
-    for (guint i = 0; i < flight->n_hashes; i++) {
-      Lagging lag = {qfs_holders(c, flight->hashes[i]), flight->acked};
+    for (guint i = 0; i < write->n_hashes; i++) {
+      Lagging lag = {qfs_holders(c, write->hashes[i]), write->acked};
       g_array_append_val(sync->lagging, lag);
     }
   }

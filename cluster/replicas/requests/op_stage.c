@@ -12,7 +12,7 @@ static void abandon(QfsCoordinator *c, const Stage *stage) {
   QFS_ANNOUNCE(chunks_orphaned, c);
 }
 
-static void on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const Stage *stage = op->extra;
   if (op->request != NULL)
@@ -23,7 +23,7 @@ static void on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
   qfs_op_unref(c, op);
 }
 
-static void refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   abandon(c, op->extra);
   qfs_op_finish(c, op, QFS_NO_SPACE);
@@ -36,7 +36,7 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
   QfsRequest *request = op->request;
   const QfsObjectId object = ((const Stage *)op->extra)->object;
   const gsize len = g_bytes_get_size(request->data);
-  if (!qfs_room_for(c, op, object.placement, len))
+  if (!qfs_space_for(c, op, object.placement, len))
     return;
   if (c->config.size_max != 0 && request->offset + len > c->config.size_max) {
     qfs_op_finish(c, op, QFS_NO_SPACE); /* it can never be published */

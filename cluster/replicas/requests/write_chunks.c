@@ -91,12 +91,12 @@ static void message_ended(QfsCoordinator *c, QfsOp *op) {
   qfs_op_unref(c, op);
 }
 
-static void message_on_quorum(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void message_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   qfs_op_goes_on(c, data);
   message_ended(c, data);
 }
 
-static void message_refused(QfsCoordinator *c, QfsFlight *flight, gpointer data) {
+static void message_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsTransaction *t = ((QfsOp *)data)->extra;
   t->chunks.is_refused = TRUE;
   message_ended(c, data);
@@ -130,7 +130,7 @@ static gboolean has_space(QfsTransaction *t) {
   for (guint i = 0; i < MIN(rows->len, CHUNKS_PER_MESSAGE); i++)
     payload += g_bytes_get_size(((const QfsChunk *)rows->pdata[i])->data);
   return qfs_quota_admits(t->c, t->op, &t->txn.writes[0]) &&
-         qfs_room_for(t->c, t->op, t->txn.writes[0].record->object.placement, payload);
+         qfs_space_for(t->c, t->op, t->txn.writes[0].record->object.placement, payload);
 }
 
 /* ---- making ---- */

@@ -91,7 +91,7 @@ gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out) {
 
 void qfs_effects_owe(QfsEffects *mine, QfsOwed kind, gpointer owner, guint node) {
   pthread_mutex_lock(&mine->lock);
-  g_assert(mine->owner == owner || (mine->owed[QFS_OWED_LATER] | mine->owed[QFS_OWED_GATHERED]) == 0);
+  g_assert(mine->owner == owner || (mine->owed[QFS_OWED_LATER] | mine->owed[QFS_OWED_BATCHED]) == 0);
   mine->owner = owner;
   mine->owed[kind] |= QFS_NODE_BIT(node);
   pthread_mutex_unlock(&mine->lock);

@@ -39,7 +39,7 @@ void qfs_effects_push(QfsEffects *mine, const QfsEffect *effect);
 gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out); /* the oldest; FALSE: there is none */
 
 /* Nodes of one owner that sleep until this thread wakes them: when its effects were run, or when it is asked to. */
-typedef enum { QFS_OWED_LATER, QFS_OWED_GATHERED, QFS_OWED_KINDS } QfsOwed;
+typedef enum { QFS_OWED_LATER, QFS_OWED_BATCHED, QFS_OWED_KINDS } QfsOwed;
 void qfs_effects_owe(QfsEffects *mine, QfsOwed kind, gpointer owner, guint node);
 guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind); /* the next of them; 0: there is none */
 

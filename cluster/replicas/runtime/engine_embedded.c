@@ -8,9 +8,9 @@
 
 /* How long an open waits for nodes that neither serve nor fail. */
 #define OPEN_TIMEOUT_MS 30000
-#define PURGE_PERIOD_S 60
+#define TOMBSTONE_GC_PERIOD_S 60
 /* Versions kept in memory as bases of further writes. */
-#define RECENT_BYTES (8u << 20)
+#define RECORD_CACHE_BYTES (8u << 20)
 
 typedef struct {
   QfsEngine engine; /* first */
@@ -79,8 +79,8 @@ static QfsNodeSet embedded_holders(QfsEngine *engine, const char *key) {
   return qfs_env_thread_holders(((Embedded *)engine)->threads, key);
 }
 
-static guint64 embedded_stand(QfsEngine *engine) {
-  return qfs_env_thread_stand(((Embedded *)engine)->threads);
+static guint64 embedded_validity(QfsEngine *engine) {
+  return qfs_env_thread_validity(((Embedded *)engine)->threads);
 }
 
 static guint64 embedded_number(QfsEngine *engine) { return qfs_env_thread_number(((Embedded *)engine)->threads); }
@@ -131,7 +131,7 @@ static const QfsEngineOps embedded_ops = {.submit = embedded_submit,
                                           .watch = embedded_watch,
                                           .inspect = embedded_inspect,
                                           .holders = embedded_holders,
-                                          .stand = embedded_stand,
+                                          .validity = embedded_validity,
                                           .number = embedded_number,
                                           .forget_loss = embedded_forget_loss,
                                           .close = embedded_close};
@@ -231,9 +231,9 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
                                       .timeout_ms = config->timeout_ms,
                                       .size_max = config->size_max,
                                       .tombstone_grace_s = config->tombstone_grace_s,
-                                      .recent_bytes = RECENT_BYTES,
+                                      .record_cache_bytes = RECORD_CACHE_BYTES,
                                       .scrub_period_s = config->scrub_period_s,
-                                      .purge_period_s = PURGE_PERIOD_S,
+                                      .tombstone_gc_period_s = TOMBSTONE_GC_PERIOD_S,
                                       .scrubbed_ms = qfs_store_scrubbed_ms(store),
                                       .scrubbed = config->temporary ? NULL : scrubbed,
                                       .scrubbed_data = self,

@@ -51,7 +51,7 @@ struct QfsEnvThread {
   guint waiters;          /* monitor */
   gint inside;            /* atomic: events and effects under way in any thread */
 
-  guint64 stand; /* atomic, written under the monitor: the coordinator's after the last event */
+  guint64 validity; /* atomic, written under the monitor: the coordinator's after the last event */
   gint faulty; /* atomic: links are to be looked at, or what was delayed is still on its way */
   QfsDelayLine *late;
   QfsEffectsWatch *visits; /* V5 */
@@ -80,7 +80,7 @@ typedef enum {
 
 /* Of the calling thread. */
 static __thread gboolean draining;
-static __thread QfsLend lends; /* it does the work of nodes, too */
+static __thread QfsInline runs_inline; /* it does the work of nodes, too */
 
 static void emit(QfsEnvThread *self, EffectKind kind, gpointer what, GLogLevelFlags level) {
   g_assert(self->entered);
@@ -102,9 +102,9 @@ static void unlock_and_wake(QfsEnvThread *self) {
   QfsNodeSet wakes = self->wakes;
   const gboolean timer_early = self->timer_early;
   const gboolean waiters = self->waiters > 0;
-  const guint64 stand = self->coordinator != NULL ? qfs_coordinator_stand(self->coordinator) : 0;
-  if (stand != self->stand)
-    __atomic_store_n(&self->stand, stand, __ATOMIC_SEQ_CST);
+  const guint64 validity = self->coordinator != NULL ? qfs_coordinator_validity(self->coordinator) : 0;
+  if (validity != self->validity)
+    __atomic_store_n(&self->validity, validity, __ATOMIC_SEQ_CST);
   self->wakes = 0;
   self->helped = 0;
   self->timer_early = FALSE;
@@ -201,7 +201,7 @@ static void read_answered(QfsEnvThread *self, QfsRead *read) {
 static void read_at_node(QfsEnvThread *self, QfsRead *read) {
   QfsNodeThread *node = self->node[read->node - 1];
   QfsEffects *mine = qfs_effects_mine();
-  if (lends == QFS_LEND_NOTHING || !qfs_effects_visit(mine, self->visits, read->node)) {
+  if (runs_inline == QFS_INLINE_NOTHING || !qfs_effects_visit(mine, self->visits, read->node)) {
     qfs_node_thread_read_soon(node, read);
     return;
   }
@@ -231,7 +231,7 @@ static void run_effect(const QfsEffect *effect) {
   QfsEnvThread *self = effect->owner;
   switch ((EffectKind)effect->kind) {
   case EFFECT_HELP:
-    if (lends == QFS_LEND_NOTHING) /* taken over */
+    if (runs_inline == QFS_INLINE_NOTHING) /* taken over */
       qfs_node_thread_wake(effect->what);
     else
       help(self, effect->what);
@@ -287,13 +287,13 @@ static void drain(QfsEnvThread *self) {
   draining = TRUE;
   run_queue();
   while ((node = qfs_effects_pay(qfs_effects_mine(), QFS_OWED_LATER)) != 0) {
-    if (lends == QFS_LEND_ALL)
+    if (runs_inline == QFS_INLINE_ALL)
       help(self, self->node[node - 1]);
     else
       qfs_node_thread_wake(self->node[node - 1]);
     run_queue();
   }
-  lends = QFS_LEND_NOTHING;
+  runs_inline = QFS_INLINE_NOTHING;
   draining = FALSE;
 }
 
@@ -336,10 +336,10 @@ static guint64 env_random(QfsEnv *env) {
 static void note_wake(QfsEnvThread *self, guint node, gboolean sleeps) {
   if (!sleeps)
     return;
-  if (lends == QFS_LEND_NOTHING)
+  if (runs_inline == QFS_INLINE_NOTHING)
     self->wakes |= QFS_NODE_BIT(node);
-  else if (lends == QFS_LEND_GATHER)
-    qfs_effects_owe(qfs_effects_mine(), QFS_OWED_GATHERED, self, node);
+  else if (runs_inline == QFS_INLINE_BATCH)
+    qfs_effects_owe(qfs_effects_mine(), QFS_OWED_BATCHED, self, node);
   else if (self->helped++ < HELPED_MAX)
     emit(self, EFFECT_HELP, self->node[node - 1], 0);
   else
@@ -696,7 +696,7 @@ void qfs_env_thread_free(QfsEnvThread *self) {
 
 void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
   if (!draining)
-    lends = request->lend;
+    runs_inline = request->run_inline;
   QfsCoordinator *coordinator = enter(self);
   if (coordinator != NULL) {
     qfs_coordinator_submit(coordinator, request);
@@ -709,7 +709,7 @@ void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
 
 void qfs_env_thread_release(QfsEnvThread *self) {
   guint node = 0;
-  while ((node = qfs_effects_pay(qfs_effects_mine(), QFS_OWED_GATHERED)) != 0)
+  while ((node = qfs_effects_pay(qfs_effects_mine(), QFS_OWED_BATCHED)) != 0)
     help(self, self->node[node - 1]);
 }
 
@@ -785,10 +785,10 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
 }
 
 /* On links with faults a GET might not get through. */
-guint64 qfs_env_thread_stand(QfsEnvThread *self) {
+guint64 qfs_env_thread_validity(QfsEnvThread *self) {
   if (__atomic_load_n(&self->faulty, __ATOMIC_SEQ_CST))
     return 0;
-  return __atomic_load_n(&self->stand, __ATOMIC_SEQ_CST);
+  return __atomic_load_n(&self->validity, __ATOMIC_SEQ_CST);
 }
 
 guint64 qfs_env_thread_number(QfsEnvThread *self) {

@@ -23,13 +23,13 @@
  * Invariants
  *  V1. The coordinator is touched only under the monitor, and calls the environment only there.
  *  V2. Effects run in the thread that caused them, in the order in which they were emitted.
- *  V3. A thread that is lent (QfsRequest.lend) does the short work of up to two sleeping nodes itself, for as long as
+ *  V3. An inline thread (QfsRequest.run_inline) does the short work of up to two sleeping nodes itself, for as long as
  *      what its request caused goes on: handing work to another thread and back costs more than the work.
- *      The other nodes' turn is after that, when what is completed was answered: they are woken, or, if all is lent, the
+ *      The other nodes' turn is after that, when what is completed was answered: they are woken, or, with QFS_INLINE_ALL, the
  *      thread does their work as well. On two processors a third thread would be in the way of who asked.
- *  V4. A node that a gathering thread (QFS_LEND_GATHER) left asleep sleeps until that thread's release, which does its
- *      short work like a lent thread, for all requests at once, or wakes it.
- *  V5. Only threads that are lent go to nodes' disks, few at a time, and what else they were to do is taken over when a disk
+ *  V4. A node that a batching thread (QFS_INLINE_BATCH) left asleep sleeps until that thread's release, which does its
+ *      short work like an inline thread, for all requests at once, or wakes it.
+ *  V5. Only inline threads go to nodes' disks, few at a time, and what else they were to do is taken over when a disk
  *      keeps them (effects.h). A direct read for anybody else, or one too many, is done by a thread of its node. So a disk that
  *      hangs keeps its node, and two of those who serve requests at most; never the timer or another node.
  *
@@ -80,7 +80,7 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
                                  char **out_reason);
 
 /* Questions. */
-guint64 qfs_env_thread_stand(QfsEnvThread *self); /* QfsEngineOps.stand */
+guint64 qfs_env_thread_validity(QfsEnvThread *self); /* QfsEngineOps.stand */
 guint64 qfs_env_thread_number(QfsEnvThread *self); /* QfsEngineOps.number */
 QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key); /* QfsEngineOps.holders */
 void qfs_env_thread_status(QfsEnvThread *self, QfsEngineStatus *out);

@@ -1,5 +1,5 @@
 /* node_thread.c - see node_thread.h. The queue is safe across threads, the rest belongs to the thread that serves
- * (T4): the node's own while it is awake, else at most one that is lent. */
+ * (T4): the node's own while it is awake, else at most one inline thread. */
 #include "cluster/replicas/runtime/node_thread.h"
 
 #include "cluster/replicas/runtime/ended.h"
@@ -17,7 +17,7 @@
 /* Under steady load the queue is never empty; idle work, such as moving what waits in front of SQLite, must not starve. */
 #define BATCHES_PER_IDLE 64
 #define BYTES_PER_IDLE (256 * 1024)
-/* A lent thread takes work of at most so many bytes, and leaves off after so many batches. A node that once took longer is left to its own thread for a while. */
+/* An inline thread takes work of at most so many bytes, and leaves off after so many batches. A node that once took longer is left to its own thread for a while. */
 #define LENT_BYTES_MAX 32768
 #define LENT_BATCHES_MAX 4
 #define LENT_SLOW_US 5000
@@ -50,8 +50,8 @@ struct QfsNodeThread {
   GArray *queue;     /* lock */
   gboolean sleeping; /* lock: and nobody has taken it on to wake it */
   gboolean awake;    /* lock: the node's own thread serves */
-  gboolean lent;     /* lock: another one does */
-  gboolean heavy;    /* lock: there is something in the queue that is not for a lent thread */
+  gboolean is_inline;     /* lock: another one does */
+  gboolean heavy;    /* lock: there is something in the queue that is not for an inline thread */
   gsize queued;      /* lock: bytes in the queue */
   gint64 no_help_until_us; /* lock */
   gboolean quit;     /* lock */
@@ -63,7 +63,7 @@ struct QfsNodeThread {
   QfsNode *node;       /* NULL: closed */
   guint64 incarnation; /* of the last start */
   QfsFileId moved;     /* its replica, which was moved while it was open, until it is found */
-  guint64 aside_incarnation; /* in which its replica was set aside by command */
+  guint64 quarantine_incarnation; /* in which its replica was quarantined by command */
   guint batches;       /* since the last idle work */
   gsize served;        /* bytes of them */
 };
@@ -208,7 +208,7 @@ static void follow_moved(QfsNodeThread *self) {
     }
 }
 
-/* T5: it found the replica of `owner`. *error is changed where that is not to be set aside. */
+/* T5: it found the replica of `owner`. *error is changed where that is not to be quarantined. */
 static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 owner, GError **error) {
   const char *own = find_replica(self, self->number);
   if (own == NULL && find_replica(self, owner) != NULL)
@@ -223,9 +223,9 @@ static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 own
 }
 
 /* Kept for whoever wants to look into it; an earlier one is given up. */
-static gboolean set_aside(QfsNodeThread *self, const char *reason, const QfsNodeMeta *meta) {
+static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNodeMeta *meta) {
   g_autoptr(GError) error = NULL;
-  const gboolean ok = qfs_replica_set_aside(self->dir, reason, meta, &error);
+  const gboolean ok = qfs_replica_quarantine(self->dir, reason, meta, &error);
   if (ok)
     g_warning("node %u: replica set aside as %s/replica.damaged: %s", self->number, self->dir, reason);
   else
@@ -233,13 +233,13 @@ static gboolean set_aside(QfsNodeThread *self, const char *reason, const QfsNode
   return ok;
 }
 
-static gboolean is_to_be_set_aside(const GError *error) {
+static gboolean needs_quarantine(const GError *error) {
   return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
          g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN);
 }
 
 /* FALSE: it can't be opened; the owner was told. */
-static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_aside_new) {
+static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_quarantine_new) {
   g_autoptr(GError) error = NULL;
   guint32 owner = self->number;
   follow_moved(self);
@@ -247,9 +247,9 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_
     self->node = try_open(self, incarnation, &owner, &error);
   if (self->node == NULL && owner != self->number)
     look_elsewhere(self, incarnation, owner, &error);
-  if (is_to_be_set_aside(error) && set_aside(self, error->message, NULL)) {
+  if (needs_quarantine(error) && quarantine(self, error->message, NULL)) {
     g_clear_error(&error);
-    is_aside_new = TRUE;
+    is_quarantine_new = TRUE;
     self->node = try_open(self, incarnation, &owner, &error);
   }
   if (self->node == NULL) {
@@ -259,8 +259,8 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_
   }
   if (self->conf != NULL)
     qfs_store_conf_write_copy(self->dir, self->conf);
-  g_autofree char *aside = qfs_replica_aside_reason(self->dir);
-  qfs_node_note_aside(self->node, aside, is_aside_new);
+  g_autofree char *quarantine = qfs_replica_quarantine_reason(self->dir);
+  qfs_node_note_quarantine(self->node, quarantine, is_quarantine_new);
   self->moved.inode = 0;
   qfs_reader_pool_open(self->readers, self->dir, qfs_node_watch(self->node));
   return TRUE;
@@ -308,21 +308,21 @@ static void serve_batch(QfsNodeThread *self) {
 
 /* The replica is not emptied but replaced. Once per life of the node: a repeated request must not take away
  * what came after the first. */
-static void set_aside_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
+static void quarantine_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
   const QfsNodeMeta *meta = qfs_node_meta(self->node);
-  if (meta == NULL || self->aside_incarnation == wipe->incarnation)
+  if (meta == NULL || self->quarantine_incarnation == wipe->incarnation)
     return;
   g_autofree QfsNodeMeta *kept = g_memdup2(meta, sizeof *meta);
-  self->aside_incarnation = wipe->incarnation;
+  self->quarantine_incarnation = wipe->incarnation;
   close_node(self);
-  const gboolean done = set_aside(self, wipe->aside, kept);
+  const gboolean done = quarantine(self, wipe->quarantine, kept);
   open_node(self, wipe->incarnation, done);
 }
 
 static void accept_message(QfsNodeThread *self, QfsMessage *message) {
-  if (self->node != NULL && message->type == QFS_MESSAGE_WIPE && message->aside != NULL) {
+  if (self->node != NULL && message->type == QFS_MESSAGE_WIPE && message->quarantine != NULL) {
     serve_batch(self);
-    set_aside_on_request(self, message);
+    quarantine_on_request(self, message);
   }
   if (self->node == NULL) {
     qfs_message_free(message);
@@ -397,7 +397,7 @@ static void sleep_until_work(QfsNodeThread *self) {
   if (self->queue->len == 0 && !self->quit) {
     self->sleeping = TRUE;
     self->awake = FALSE;
-    while (self->sleeping || self->lent)
+    while (self->sleeping || self->is_inline)
       pthread_cond_wait(&self->wake, &self->lock);
     self->awake = TRUE;
   }
@@ -408,7 +408,7 @@ static gboolean idle_is_due(const QfsNodeThread *self) {
   return self->batches >= BATCHES_PER_IDLE || self->served >= BYTES_PER_IDLE;
 }
 
-/* Lending: another thread serves while the node's own sleeps (T4). */
+/* Running inline: another thread serves while the node's own sleeps (T4). */
 
 static gboolean may_help_locked(const QfsNodeThread *self, gint64 now_us) {
   return !self->heavy && !self->quit && self->queue->len > 0 && self->queued <= LENT_BYTES_MAX &&
@@ -418,14 +418,14 @@ static gboolean may_help_locked(const QfsNodeThread *self, gint64 now_us) {
 /* FALSE: to be woken. */
 static gboolean begin_lent(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
-  const gboolean free = !self->awake && !self->lent;
+  const gboolean free = !self->awake && !self->is_inline;
   const gboolean good = free && may_help_locked(self, g_get_monotonic_time());
-  self->lent |= good;
+  self->is_inline |= good;
   pthread_mutex_unlock(&self->lock);
   return good;
 }
 
-/* TRUE: there is more for the lent thread to do. */
+/* TRUE: there is more for the inline thread to do. */
 static gboolean go_on_lent(QfsNodeThread *self, guint n, gint64 took_us) {
   pthread_mutex_lock(&self->lock);
   const gint64 now_us = g_get_monotonic_time();
@@ -434,7 +434,7 @@ static gboolean go_on_lent(QfsNodeThread *self, guint n, gint64 took_us) {
   const gboolean more = n < LENT_BATCHES_MAX && may_help_locked(self, now_us);
   const gboolean wakes = !more && (self->queue->len > 0 || self->quit || idle_is_due(self));
   if (!more) {
-    self->lent = FALSE;
+    self->is_inline = FALSE;
     self->sleeping = !wakes;
   }
   pthread_mutex_unlock(&self->lock);
@@ -530,7 +530,7 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
 void qfs_node_thread_quit(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   self->quit = TRUE;
-  self->sleeping = FALSE; /* a lent thread wakes it when it is through */
+  self->sleeping = FALSE; /* an inline thread wakes it when it is through */
   pthread_mutex_unlock(&self->lock);
   qfs_node_thread_wake(self);
   qfs_read_thread_quit(self->read_thread);

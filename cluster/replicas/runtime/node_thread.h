@@ -10,11 +10,11 @@
  *  T2. A start that fails ends with `gone` and a reason. Each stop ends with `gone` and none,
  *      after all files of the node are closed; a start that it overtakes is left out.
  *  T3. Hooks are called by the thread that serves with no lock of this module held.
- *  T4. One thread serves at a time: the node's own, or, while that one sleeps, one that was lent by help. A lent thread does
- *      short work only, and whatever takes long is left to the node's own for a while. A disk that hangs keeps a lent
+ *  T4. One thread serves at a time: the node's own, or, while that one sleeps, an inline thread. An inline thread does
+ *      short work only, and whatever takes long is left to the node's own for a while. A disk that hangs keeps an inline
  *      thread, too: it has to be one that others can do without (effects.h).
  *  T5. A node goes on with its own replica, wherever among the nodes' directories that lies: somebody may have exchanged
- *      them, or mounted disks in each other's places. Another node's replica is set aside only if it is a copy.
+ *      them, or mounted disks in each other's places. Another node's replica is quarantined only if it is a copy.
  *
  * Threading: send, start and stop may be called by any thread, also with the environment's lock
  * held (they take only the queue's own lock, for a few instructions). When they return TRUE the
@@ -39,7 +39,7 @@ typedef struct QfsNodeThread QfsNodeThread;
 
 /* Starts the thread; the node is closed. `dirs`: of the `n_dirs` nodes, in order. `sync`: every commit reaches the disk. */
 QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs, gboolean sync, const QfsNodeHooks *hooks);
-/* Before the first start: a replica of another store than this one (a UUID) is set aside. `conf` (may be NULL) is the store's
+/* Before the first start: a replica of another store than this one (a UUID) is quarantined. `conf` (may be NULL) is the store's
  * store.conf, of which a copy is left beside each replica that is opened. */
 void qfs_node_thread_set_store(QfsNodeThread *thread, const char *store, const char *conf);
 /* After qfs_node_thread_join. Accepts NULL. */

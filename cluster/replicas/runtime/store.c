@@ -313,7 +313,7 @@ static gboolean copy_bytes(int from, int to, off_t end, gboolean *out_source_fai
   return TRUE;
 }
 
-/* Holes stay holes: what was deleted takes no room at the new place either. */
+/* Holes stay holes: what was deleted takes no space at the new place either. */
 static gboolean copy_with_holes(int from, int to, gboolean *out_source_failed) {
   off_t data = 0, hole = 0;
   while ((data = lseek(from, hole, SEEK_DATA)) >= 0) {

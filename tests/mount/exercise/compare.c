@@ -139,9 +139,9 @@ static void compare_read(Exercise *e, Node *node, int fd, const char *how) {
   static const gsize pieces[] = {1 << 22, 1 << 22, 131072, 5000};
   const gsize piece = pieces[below(e, G_N_ELEMENTS(pieces))];
   g_autofree guint8 *buffer = g_malloc(MIN(piece, node->bytes->len + 1024));
-  const gsize room = MIN(piece, node->bytes->len + 1024);
+  const gsize space = MIN(piece, node->bytes->len + 1024);
   for (guint64 offset = 0;;) {
-    const gssize n = pread(fd, buffer, room, (off_t)offset);
+    const gssize n = pread(fd, buffer, space, (off_t)offset);
     if (n < 0)
       differ(e, "node %u: read by %s at %" G_GUINT64_FORMAT ": %s", node->serial, how, offset, g_strerror(errno));
     if (offset + (gsize)n > node->bytes->len || (n == 0 && offset < node->bytes->len))

@@ -74,11 +74,11 @@ static void write_map(Exercise *e) {
   if (map == NULL || !map->writable)
     return;
   Node *node = map->node;
-  const guint room = (guint)MIN(map->len, node->bytes->len);
-  if (room == 0)
+  const guint space = (guint)MIN(map->len, node->bytes->len);
+  if (space == 0)
     return;
-  const guint offset = below(e, room);
-  const guint len = 1 + below(e, MIN(room - offset, 9000));
+  const guint offset = below(e, space);
+  const guint len = 1 + below(e, MIN(space - offset, 9000));
   operation_begin(e, "store to mapping of node %u, %u at %u", node->serial, len, offset);
   memset(map->start + offset, 'A' + (int)below(e, 26), len);
   node_write(node, offset, map->start + offset, len);

@@ -64,7 +64,7 @@ static void wait_until(Fixture *f, Holds holds) {
     if (!done && g_get_monotonic_time() > until_us)
       g_error("waited in vain: quorum %d, unsettled %" G_GUINT64_FORMAT ", bad %" G_GUINT64_FORMAT "+%" G_GUINT64_FORMAT
               ", mended %" G_GUINT64_FORMAT, status->quorum, status->unsettled, status->count.bad_records,
-              status->count.bad_chunks, status->count.mended_records);
+              status->count.bad_chunks, status->count.repaired_records);
     qfs_engine_status_free(status);
     g_usleep(2000);
   }
@@ -81,7 +81,7 @@ static gboolean is_settled(Fixture *f, const QfsEngineStatus *status) {
              " FROM record WHERE name <> 'pushes' ORDER BY dir, name"
 
 static gboolean all_mended(Fixture *f, const QfsEngineStatus *status) {
-  return status->count.bad_records > 0 && status->count.mended_records == status->count.bad_records;
+  return status->count.bad_records > 0 && status->count.repaired_records == status->count.bad_records;
 }
 
 static gboolean all_mended_that_gets_met(Fixture *f, const QfsEngineStatus *status) {
@@ -107,7 +107,7 @@ static void test_get(Fixture *f, gconstpointer data) {
   g_autofree char *left = query(f, 2, "SELECT count(*) FROM record WHERE kind = 1 AND hex(data) LIKE '%00'");
   g_assert_cmpint(atoi(left), <, n);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
-  g_assert_cmpuint(status->count.mended_records, ==, (guint)(n - atoi(left)));
+  g_assert_cmpuint(status->count.repaired_records, ==, (guint)(n - atoi(left)));
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
   qfs_engine_status_free(status);
 }
@@ -171,11 +171,11 @@ static gboolean scrub_is_done(Fixture *f, const QfsEngineStatus *status) {
   return status->scrub_runs > 0 && !status->scrub_wanted;
 }
 
-static void assert_scrubbed(Fixture *f, guint bad, guint mended) {
+static void assert_scrubbed(Fixture *f, guint bad, guint repaired) {
   wait_until(f, scrub_is_done);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->scrub_last_bad, ==, bad);
-  g_assert_cmpuint(status->scrub_last_mended, ==, mended);
+  g_assert_cmpuint(status->scrub_last_repaired, ==, repaired);
   g_assert_cmpuint(status->scrub_last_lost, ==, 0);
   qfs_engine_status_free(status);
 }
@@ -299,7 +299,7 @@ static void test_chunks(Fixture *f, gconstpointer data) {
   wait_until(f, scrub_is_done);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->count.bad_chunks, ==, (guint)rotten);
-  g_assert_cmpuint(status->count.mended_chunks, ==, (guint)rotten);
+  g_assert_cmpuint(status->count.repaired_chunks, ==, (guint)rotten);
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
   qfs_engine_status_free(status);
   g_autofree char *after = query(f, 2, CHUNK_DUMP);
@@ -322,7 +322,7 @@ static QfsStatus rename_key(Fixture *f, const char *from, const char *to) {
 static gboolean some_are_mended(Fixture *f, const QfsEngineStatus *status) {
   g_autofree char *value = g_strnfill(1000000, 'v');
   assert_big(f, value);
-  return status->count.mended_chunks > 0;
+  return status->count.repaired_chunks > 0;
 }
 
 static void test_holes(Fixture *f, gconstpointer data) {
@@ -376,7 +376,7 @@ static void test_missing_chunks(Fixture *f, gconstpointer flags) {
   g_assert_cmpstr(after, ==, before);
   g_assert_cmpstr(other_after, ==, other);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
-  g_assert_cmpuint(status->count.mended_chunks, ==, (guint)gone);
+  g_assert_cmpuint(status->count.repaired_chunks, ==, (guint)gone);
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
   qfs_engine_status_free(status);
   scrub(f, GPOINTER_TO_UINT(flags)); /* nothing is left to do */
@@ -408,7 +408,7 @@ static void test_unneeded_chunks(Fixture *f, gconstpointer data) {
 }
 
 static gboolean a_scrub_ran(Fixture *f, const QfsEngineStatus *status) {
-  return status->scrub_runs > 1 && status->scrub_last_verified && status->count.mended_records > 0;
+  return status->scrub_runs > 1 && status->scrub_last_verified && status->count.repaired_records > 0;
 }
 
 static void test_schedule(Fixture *f, gconstpointer data) {
@@ -437,15 +437,15 @@ static char *replica_path(Fixture *f, const char *name) {
 }
 
 static void assert_rebuilt(Fixture *f, const char *before, gboolean is_aside) {
-  g_autofree char *aside = replica_path(f, "replica.damaged");
+  g_autofree char *quarantine = replica_path(f, "replica.damaged");
   wait_until(f, node_two_is_back);
   assert_keys(f);
   g_autofree char *after = query(f, 2, DUMP);
   g_assert_cmpstr(after, ==, before);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
-  g_assert_cmpint(status->node[1].aside != NULL, ==, is_aside);
-  g_assert_cmpint(g_file_test(aside, G_FILE_TEST_EXISTS), ==, is_aside);
-  g_assert_cmpuint(status->count.set_aside, ==, is_aside ? 1 : 0);
+  g_assert_cmpint(status->node[1].quarantine != NULL, ==, is_aside);
+  g_assert_cmpint(g_file_test(quarantine, G_FILE_TEST_EXISTS), ==, is_aside);
+  g_assert_cmpuint(status->count.quarantined, ==, is_aside ? 1 : 0);
   qfs_engine_status_free(status);
 }
 

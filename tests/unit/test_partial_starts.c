@@ -17,7 +17,7 @@ static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   QfsView view = c->view;
   c->first_epoch = epoch;
   c->seen = qfs_set_all(NODES) & ~missing;
-  qfs_passed_note(c, &view);
+  qfs_partial_start_note(c, &view);
   c->view = view;
 }
 
@@ -36,9 +36,9 @@ static void test_keys(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   const guint64 blocked = hash_at(c, pair(1, 2)), served = hash_at(c, pair(3, 4));
   start(c, 7, pair(1, 2));
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(6, 9), served), ==, QFS_SEQ(7, 0));
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(7, 1), served), ==, 0);
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(6, 9), blocked), ==, 0);
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), served), ==, QFS_SEQ(7, 0));
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(7, 1), served), ==, 0);
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), blocked), ==, 0);
 }
 
 static void test_implied(void) {
@@ -47,15 +47,15 @@ static void test_implied(void) {
   const guint64 of_first = hash_at(c, pair(3, 4));
   start(c, 7, pair(1, 2));
   start(c, 8, pair(1, 2));
-  g_assert_cmpuint(c->view.n_passed, ==, 1);
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(7, 9), of_first), ==, QFS_SEQ(8, 0));
+  g_assert_cmpuint(c->view.n_partial_starts, ==, 1);
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(7, 9), of_first), ==, QFS_SEQ(8, 0));
   start(c, 9, pair(3, 4));
-  g_assert_cmpuint(c->view.n_passed, ==, 2);
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(6, 9), of_first), ==, QFS_SEQ(8, 0));
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(8, 9), of_first), ==, 0);
+  g_assert_cmpuint(c->view.n_partial_starts, ==, 2);
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), of_first), ==, QFS_SEQ(8, 0));
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(8, 9), of_first), ==, 0);
   c->view.unsettled[c->view.n_unsettled++] = (QfsViewSet){pair(5, 6) | QFS_NODE_BIT(7), 3};
   start(c, 10, pair(5, 6)); /* what was written since may be hidden from it */
-  g_assert_cmpuint(c->view.n_passed, ==, 3);
+  g_assert_cmpuint(c->view.n_partial_starts, ==, 3);
 }
 
 static void test_given_up(void) {
@@ -63,8 +63,8 @@ static void test_given_up(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   c->peer[1].evicted = c->peer[2].evicted = TRUE;
   start(c, 7, pair(1, 2) | QFS_NODE_BIT(3));
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 2) | QFS_NODE_BIT(4))), ==, QFS_SEQ(7, 0));
-  g_assert_cmpuint(qfs_passed_over(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 3))), ==, 0);
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 2) | QFS_NODE_BIT(4))), ==, QFS_SEQ(7, 0));
+  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 3))), ==, 0);
 }
 
 static void test_too_many(void) {
@@ -72,13 +72,13 @@ static void test_too_many(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   guint64 epoch = 1;
   for (guint a = 1; a <= NODES; a++)
-    for (guint b = a + 1; b <= NODES && epoch <= QFS_VIEW_PASSED_MAX; b++, epoch++)
+    for (guint b = a + 1; b <= NODES && epoch <= QFS_PARTIAL_STARTS_MAX; b++, epoch++)
       start(c, epoch, pair(a, b));
-  g_assert_cmpuint(c->view.n_passed, ==, QFS_VIEW_PASSED_MAX);
+  g_assert_cmpuint(c->view.n_partial_starts, ==, QFS_PARTIAL_STARTS_MAX);
   const QfsView before = c->view;
   start(c, epoch, pair(NODES - 1, NODES));
-  g_assert_cmpuint(c->view.n_passed, ==, QFS_VIEW_PASSED_MAX);
-  g_assert_cmpmem(c->view.passed, sizeof before.passed, before.passed, sizeof before.passed);
+  g_assert_cmpuint(c->view.n_partial_starts, ==, QFS_PARTIAL_STARTS_MAX);
+  g_assert_cmpmem(c->view.partial_starts, sizeof before.partial_starts, before.partial_starts, sizeof before.partial_starts);
   c->blocked = TRUE; /* as it is when such an entry is made */
   for (guint64 hash = 1; hash < 100; hash++)
     g_assert_true(qfs_is_blocked(c, hash));
@@ -89,8 +89,8 @@ static void test_settled(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   start(c, 7, pair(1, 2));
   c->first_epoch = 8;
-  qfs_passed_settled(c, &c->view);
-  g_assert_cmpuint(c->view.n_passed, ==, 0);
+  qfs_partial_starts_settled(c, &c->view);
+  g_assert_cmpuint(c->view.n_partial_starts, ==, 0);
   g_assert_cmpuint(c->view.void_below, ==, QFS_SEQ(8, 0));
 }
 

@@ -504,11 +504,11 @@ static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   for (guint i = 3; i < 20; i++)
     put_text(fixture->replica, "long", i, i, long_text);
   put_text(fixture->replica, "k", 5, 5, "x");
-  fault.room = 0;
+  fault.space = 0;
   g_autoptr(GError) error = NULL;
   fixture->replica->ops->checkpoint(fixture->replica, TRUE, &error);
   g_assert_no_error(error);
-  g_assert_cmpint(fault.room, >, 0);
+  g_assert_cmpint(fault.space, >, 0);
   fault_vfs_reset();
   g_autofree char *k = raw_text(&(Fixture){.dir = fixture->dir}, "select cast(data as text) from record where name = 'k'");
   g_assert_cmpstr(k, ==, "x");
