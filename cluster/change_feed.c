@@ -1,5 +1,5 @@
-/* change_feed.c - see change_feed.h. Safe across threads: `order` is held while the watcher is called and while it is
- * exchanged, `lock` guards the queue; order before lock. */
+/* change_feed.c - see change_feed.h. Safe across threads: `order` is held while the watcher is
+ * called and while it is exchanged, `lock` guards the queue; order before lock. */
 #include "cluster/change_feed.h"
 
 #include <pthread.h>
@@ -17,7 +17,7 @@ struct QfsChangeFeed {
   gpointer user_data; /* order */
   gint watched;       /* atomic: func is not NULL */
   pthread_mutex_t lock;
-  GQueue queue;       /* lock: Entry */
+  GQueue queue; /* lock: Entry */
 };
 
 const char *qfs_change_kind_name(QfsChangeKind kind) {

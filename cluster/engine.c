@@ -1,7 +1,9 @@
 /* engine.c - what all engines share; see engine.h. Pure, no state. */
 #include "cluster/engine.h"
 
-GQuark qfs_engine_error_quark(void) { return g_quark_from_static_string("qfs-engine-error"); }
+GQuark qfs_engine_error_quark(void) {
+  return g_quark_from_static_string("qfs-engine-error");
+}
 
 void qfs_engine_status_free(QfsEngineStatus *status) {
   if (status == NULL)

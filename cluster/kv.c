@@ -11,7 +11,8 @@ QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record) {
   return record;
 }
 
-void qfs_txn_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key) {
+void qfs_txn_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
+                  const char *former_key) {
   g_assert(txn->n_events < QFS_TXN_EVENTS_MAX);
   txn->events[txn->n_events++] = (QfsChange){kind, qfs_record_ref(record), g_strdup(former_key)};
 }
@@ -34,7 +35,8 @@ void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request) {
   qfs_plan_free(txn->plan);
   qfs_record_unref(txn->record);
   qfs_record_unref(txn->replaced);
-  *txn = (QfsTxn){.ops = txn->ops, .request = request, .offset = request != NULL ? request->offset : 0};
+  *txn = (QfsTxn){
+      .ops = txn->ops, .request = request, .offset = request != NULL ? request->offset : 0};
 }
 
 void qfs_txn_fill_in(const QfsTxn *txn, QfsRequest *request) {
@@ -56,5 +58,6 @@ const QfsRecord *qfs_txn_owner_of(const QfsTxn *txn, QfsObjectId object) {
 
 gboolean qfs_txn_drops_object(const QfsTxn *txn, guint i) {
   const QfsRecord *base = txn->writes[i].base;
-  return base != NULL && !qfs_object_is_none(base->object) && qfs_txn_owner_of(txn, base->object) == NULL;
+  return base != NULL && !qfs_object_is_none(base->object) &&
+         qfs_txn_owner_of(txn, base->object) == NULL;
 }

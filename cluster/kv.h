@@ -14,15 +14,16 @@
  *  T1. All answers to the last run of the rule hold at one moment, and the writes happen then.
  *  T2. All writes of a transaction happen, or none does. QFS_NO_QUORUM and QFS_NO_SPACE mean none;
  *      QFS_UNKNOWN may mean either.
- *  T3. A rule may be shown a version that is not acknowledged yet, so that appends follow each other
- *      without waiting. A decision without events counts only when that version is acknowledged.
+ *  T3. A rule may be shown a version that is not acknowledged yet, so that appends follow each
+ *      other without waiting. A decision without events counts only when that version is
+ *      acknowledged.
  *  T4. Chunks are stored before the record that names them, and go when no record names them.
  *  T5. Watchers are told the events once, when the writes are acknowledged, before the answer.
  *
  * A rule promises:
  *  T6. It changes nothing but the transaction.
- *  T7. It asks in one order, so that locks cannot deadlock: names, the files that those lead to, the
- *      directory that it enters, the directory that is to be empty, ancestors.
+ *  T7. It asks in one order, so that locks cannot deadlock: names, the files that those lead to,
+ *      the directory that it enters, the directory that is to be empty, ancestors.
  *  T8. A record that it writes wins over the version that it read (record.h R2).
  *
  * What needs no rule, an engine serves as it is asked (engine.h): a range of keys, the chunks of a

@@ -58,7 +58,8 @@ static void put_chunks(QfsPlan *plan, guint64 base_end, guint64 offset, GBytes *
   }
 }
 
-/* A chunk keeps base bytes unless one part covers all that the base has in it. `base_end` is 0 if nothing is kept. */
+/* A chunk keeps base bytes unless one part covers all that the base has in it. `base_end` is 0 if
+ * nothing is kept. */
 static void find_needs(QfsPlan *plan, const QfsRecord *base, guint64 base_end) {
   if (base_end > 0) {
     const guint64 stored = qfs_record_stored(base), tail = g_bytes_get_size(base->tail);
@@ -121,7 +122,8 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
     offset += n;
     len -= n;
   }
-  guint64 tail_len = MAX((guint64)g_bytes_get_size(base_tail), len > 0 ? offset + len - base_end : 0);
+  guint64 tail_len =
+      MAX((guint64)g_bytes_get_size(base_tail), len > 0 ? offset + len - base_end : 0);
   guint64 limit = fresh ? QFS_INLINE_MAX : QFS_TAIL_MAX;
   /* A tail that is already longer (written inline in one go) may be patched in place. */
   if (tail_len <= limit || tail_len <= g_bytes_get_size(base_tail)) {
@@ -137,7 +139,8 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
   return plan;
 }
 
-/* A value that got longer by a hole must not leave space for a tail beyond the limit: it moves into chunks. */
+/* A value that got longer by a hole must not leave space for a tail beyond the limit: it moves into
+ * chunks. */
 static void extend_by_hole(QfsPlan *plan, const QfsRecord *base) {
   guint64 base_end = base->tail_offset;
   if (plan->size <= base->attr.size || plan->size - base_end <= QFS_INLINE_MAX)
@@ -165,7 +168,8 @@ static GBytes *zero_tail(GBytes *tail, guint64 tail_offset, guint64 from, guint6
   if (from >= MIN(to, end))
     return g_bytes_ref(tail);
   if (to >= end)
-    return g_bytes_new_from_bytes(tail, 0, (gsize)(from - tail_offset)); /* what is missing reads as zeros */
+    /* what is missing reads as zeros */
+    return g_bytes_new_from_bytes(tail, 0, (gsize)(from - tail_offset));
   g_autoptr(GBytes) blank = zeros((gsize)(to - from));
   return patch_tail(tail, tail_offset, from, blank);
 }
@@ -263,7 +267,8 @@ GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base) {
 
 /* ---- whole chunks and the bytes of a value ---- */
 
-/* The bytes `from` to `to` of a value, put together in ascending order; where nothing is put there are zeros. */
+/* The bytes `from` to `to` of a value, put together in ascending order; where nothing is put there
+ * are zeros. */
 typedef struct {
   guint8 *bytes;
   guint64 from, to;
@@ -285,9 +290,11 @@ static void window_put(Window *window, guint64 at, const guint8 *data, gsize len
   window->at = end;
 }
 
-GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length, QfsChunk *const *chunks, guint n) {
+GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length,
+                       QfsChunk *const *chunks, guint n) {
   const guint64 start = offset - offset % QFS_CHUNK_SIZE, end = offset + length;
-  if (n == 1 && chunks[0] != NULL && end <= MIN(record->tail_offset, start + g_bytes_get_size(chunks[0]->data)))
+  if (n == 1 && chunks[0] != NULL &&
+      end <= MIN(record->tail_offset, start + g_bytes_get_size(chunks[0]->data)))
     return g_bytes_new_from_bytes(chunks[0]->data, offset - start, length); /* without a copy */
   Window window = {.bytes = g_malloc(MAX(length, 1)), .from = offset, .to = end, .at = offset};
   gsize len;

@@ -1,7 +1,7 @@
 /* value_layout.h - turns a change of a value's bytes into a new layout: which chunks, which tail.
  *
- * Owns: the rules of where bytes of a value lie (record.h R4). Pure: no I/O; the bytes of chunks that are
- * only partly overwritten are asked for by need_base and merged by qfs_plan_chunk_data.
+ * Owns: the rules of where bytes of a value lie (record.h R4). Pure: no I/O; the bytes of chunks
+ * that are only partly overwritten are asked for by need_base and merged by qfs_plan_chunk_data.
  */
 #pragma once
 
@@ -12,15 +12,15 @@ G_BEGIN_DECLS
 
 typedef struct {
   guint64 index;
-  gboolean need_base;   /* keeps some of the bytes that it has now */
-  gboolean had_base;    /* a row may exist: the older one becomes garbage */
-  guint base_max;       /* so many bytes it has, if there is no hole in it */
-  guint cut;            /* base bytes beyond this are dropped (QFS_CHUNK_SIZE: none) */
-  guint n_parts;        /* bytes put over the base, in order */
+  gboolean need_base; /* keeps some of the bytes that it has now */
+  gboolean had_base;  /* a row may exist: the older one becomes garbage */
+  guint base_max;     /* so many bytes it has, if there is no hole in it */
+  guint cut;          /* base bytes beyond this are dropped (QFS_CHUNK_SIZE: none) */
+  guint n_parts;      /* bytes put over the base, in order */
   struct {
-    guint offset;       /* within the chunk */
+    guint offset; /* within the chunk */
     GBytes *bytes;
-  } part[3];            /* at most: end of the chunked bytes, old tail, new bytes */
+  } part[3]; /* at most: end of the chunked bytes, old tail, new bytes */
 } QfsPlanChunk;
 
 typedef struct {
@@ -29,24 +29,26 @@ typedef struct {
   GBytes *tail;
   gboolean needs_object; /* there are chunks */
   gboolean drops_object; /* no chunk of the base is used any more */
-  gboolean sparse;       /* the base has holes: how many bytes a row has is known only by looking at it */
-  guint64 stored;        /* bytes in chunks: the base's, and the new version's once each of `chunks` was counted */
-  GArray *chunks;        /* QfsPlanChunk, ascending index */
+  gboolean sparse; /* the base has holes: how many bytes a row has is known only by looking at it */
+  /* bytes in chunks: the base's, and the new version's once each of `chunks` was counted */
+  guint64 stored;
+  GArray *chunks; /* QfsPlanChunk, ascending index */
 } QfsPlan;
 
-/* `base` NULL or with `replace`: the value is built from nothing. Inline up to QFS_INLINE_MAX when built
- * from nothing, else up to QFS_TAIL_MAX of tail. */
+/* `base` NULL or with `replace`: the value is built from nothing. Inline up to QFS_INLINE_MAX when
+ * built from nothing, else up to QFS_TAIL_MAX of tail. */
 QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset, GBytes *data);
-/* Each chunk that a change cuts off takes an entry of its plan and a row at each holder, also where there was a hole. With more
- * of them than this no plan is made. Truncating to nothing cuts off none. */
+/* Each chunk that a change cuts off takes an entry of its plan and a row at each holder, also where
+ * there was a hole. With more of them than this no plan is made. Truncating to nothing cuts off
+ * none. */
 #define QFS_PLAN_CUTS_MAX (1 << 18)
 /* Are the chunks of `base` from `from` to `to`, in bytes, not too many to be cut off? */
 gboolean qfs_plan_may_cut(const QfsRecord *base, guint64 from, guint64 to);
 
 /* Sets the size: cuts, or extends by a hole. */
 QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size);
-/* The bytes [offset, offset + length) become zeros, holes where whole chunks do; beyond the end, unless `keep_size`, the
- * value is extended by a hole. */
+/* The bytes [offset, offset + length) become zeros, holes where whole chunks do; beyond the end,
+ * unless `keep_size`, the value is extended by a hole. */
 QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gboolean keep_size);
 /* The plan of a change of `base` becomes one for a new object: what it left alone is copied. */
 void qfs_plan_relayout(QfsPlan *plan, const QfsRecord *base);
@@ -63,7 +65,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsPlan, qfs_plan_free)
 
 /* The `length` bytes at `offset` of a version, which lie within its size. `chunks` are the `n` rows
  * that they touch, from the one of `offset` on; NULL is a hole. */
-GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length, QfsChunk *const *chunks, guint n);
+GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length,
+                       QfsChunk *const *chunks, guint n);
 /* `data` as staged chunks (QfsChunk, of version 0). `offset` is a multiple of QFS_CHUNK_SIZE. */
 GPtrArray *qfs_value_split(QfsObjectId object, guint64 offset, GBytes *data);
 

@@ -1,12 +1,12 @@
 /* fs.c - see fs.h: mounting and unmounting. */
 #include "fs/kernel/atime.h"
-#include "fs/kernel/name_limit.h"
 #include "fs/kernel/direct_map.h"
 #include "fs/kernel/handle.h"
+#include "fs/kernel/name_limit.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/paths.h"
+#include "fs/ops/ops_control.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -126,14 +126,16 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
       FUSE_CAP_ASYNC_READ | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_READDIRPLUS |
       FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_ASYNC_DIO |
       FUSE_CAP_EXPIRE_ONLY | FUSE_CAP_CACHE_SYMLINKS | QFS_CAP_DIRECT_MAP | FUSE_CAP_POSIX_ACL |
-      FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT; /* the umask counts only where there is no default list */
+      /* the umask counts only where there is no default list */
+      FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT;
   /* Not: killpriv (the kernel clears set-id bits by SETATTR, and the engine on writes), automatic
-   * invalidation (a database's pages would go after each write), explicit invalidation only (a size that is told anew
-   * makes the kernel drop all pages, which does no harm), splicing (values are in memory anyway). */
+   * invalidation (a database's pages would go after each write), explicit invalidation only (a size
+   * that is told anew makes the kernel drop all pages, which does no harm), splicing (values are in
+   * memory anyway). */
   static const unsigned refused =
-      FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_EXPLICIT_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
-      FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE | FUSE_CAP_POSIX_LOCKS |
-      FUSE_CAP_FLOCK_LOCKS;
+      FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_EXPLICIT_INVAL_DATA |
+      FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
+      FUSE_CAP_SPLICE_MOVE | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
   conn->want = (conn->want | (conn->capable & wanted)) & ~refused;
   conn->max_write = QFS_MAX_WRITE;
   conn->max_background = 64;
@@ -207,7 +209,8 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_atime_init(fs, config);
 
   /* Now: later it would ask this daemon. */
-  fs->mountpoint = config->mount_on != NULL ? strdup(config->mountpoint) : realpath(config->mountpoint, NULL);
+  fs->mountpoint =
+      config->mount_on != NULL ? strdup(config->mountpoint) : realpath(config->mountpoint, NULL);
   if (fs->mountpoint == NULL) {
     g_set_error(error, QFS_FS_ERROR, QFS_FS_ERROR_MOUNT, "%s: %s", config->mountpoint,
                 g_strerror(errno));
@@ -264,9 +267,13 @@ int qfs_fs_run(QfsFs *fs) {
   return qfs_session_run(fs->session);
 }
 
-QfsOwnMount qfs_fs_own_mount(const QfsFs *fs) { return fs->own; }
+QfsOwnMount qfs_fs_own_mount(const QfsFs *fs) {
+  return fs->own;
+}
 
-char *qfs_fs_metrics(QfsFs *fs) { return qfs_control_metrics(fs->control); }
+char *qfs_fs_metrics(QfsFs *fs) {
+  return qfs_control_metrics(fs->control);
+}
 
 void qfs_fs_stop(QfsFs *fs) {
   qfs_session_stop(fs->session);
@@ -308,8 +315,9 @@ static gboolean drain(QfsFs *fs, gint64 limit_us) {
   return TRUE;
 }
 
-/* Ends the connection. libfuse would then unmount the path that it mounted on, whatever is there by now; it leaves that
- * where the device gives POLLERR, as after an unmount. A pipe that nobody reads gives the same. */
+/* Ends the connection. libfuse would then unmount the path that it mounted on, whatever is there by
+ * now; it leaves that where the device gives POLLERR, as after an unmount. A pipe that nobody reads
+ * gives the same. */
 static void disconnect(struct fuse_session *se) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0)
@@ -342,7 +350,8 @@ void qfs_fs_free(QfsFs *fs) {
     qfs_fs_store_dir_times(fs);
     qfs_atime_store_all(fs);
     if (!drain(fs, DRAIN_US)) {
-      g_warning("%d requests do not end: their disks do not answer", g_atomic_int_get(&fs->in_flight));
+      g_warning("%d requests do not end: their disks do not answer",
+                g_atomic_int_get(&fs->in_flight));
       return;
     }
     if (qfs_session_is_held_up(fs->session))

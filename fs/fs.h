@@ -25,15 +25,18 @@ typedef struct QfsFs QfsFs;
 typedef struct {
   QfsEngine *engine;      /* borrowed; outlives the QfsFs */
   const char *mountpoint; /* an existing directory; a stale mount there was cleaned up before */
-  const char *mount_on;   /* where to mount at first; NULL: `mountpoint`. The caller moves it there: qfs_mountpoint_take */
-  const char *fsname;     /* first column of the mount table; NULL: "quorumfs" */
+  /* where to mount at first; NULL: `mountpoint`. The caller moves it there: qfs_mountpoint_take */
+  const char *mount_on;
+  const char *fsname; /* first column of the mount table; NULL: "quorumfs" */
   gboolean
       allow_other; /* users other than the mounter may enter; needs user_allow_other if not root */
   gboolean read_only; /* mounted "ro" */
-  gboolean noatime, nodiratime; /* times of last reading are not kept: at all, of directories (atime.h) */
-  gboolean debug;     /* libfuse prints every request */
-  guint threads;      /* session threads; 0: 3 */
-  const char *metrics_url; /* where the metrics are served, too, for `status` to tell; NULL: nowhere */
+  /* times of last reading are not kept: at all, of directories (atime.h) */
+  gboolean noatime, nodiratime;
+  gboolean debug; /* libfuse prints every request */
+  guint threads;  /* session threads; 0: 3 */
+  /* where the metrics are served, too, for `status` to tell; NULL: nowhere */
+  const char *metrics_url;
   guint cached_names; /* files that the kernel may know at once (name_limit.h); 0: the default */
   uid_t uid;          /* owner of the root directory when it has to be created */
   gid_t gid;

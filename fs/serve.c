@@ -2,16 +2,16 @@
 
 #include "fs/cli/cli.h"
 #include "fs/control/disks.h"
-#include "fs/fs.h"
-#include "fs/util/log.h"
 #include "fs/control/metrics_http.h"
+#include "fs/fs.h"
+#include "fs/mount/mount_guard.h"
 #include "fs/mount/mount_users.h"
-#include "fs/util/printable.h"
 #include "fs/mount/process_limits.h"
 #include "fs/mount/remount.h"
-#include "fs/mount/mount_guard.h"
-#include "fs/util/shell.h"
 #include "fs/mount/temporary.h"
+#include "fs/util/log.h"
+#include "fs/util/printable.h"
+#include "fs/util/shell.h"
 #include "storage/files/dying.h"
 #include "storage/files/plain_file.h"
 
@@ -27,7 +27,8 @@
 
 /* How long closing may take to bring all replicas level; what is left is done at the next start. */
 #define SETTLE_MS 1500
-/* After a plain umount(8) the former daemon needs a moment to close the store, on a busy machine a long one. */
+/* After a plain umount(8) the former daemon needs a moment to close the store, on a busy machine a
+ * long one. */
 #define LOCK_PATIENCE_US (20 * G_USEC_PER_SEC)
 #define LOOK_US (2 * G_USEC_PER_SEC)
 /* An end that was asked for and hangs is cut short: the store survives that by design. */
@@ -43,20 +44,22 @@ typedef struct {
   mode_t umask;    /* the user's */
   QfsEngine *engine;
   QfsMetricsHttp *metrics; /* NULL: not asked for */
-  gboolean held_up; /* threads wait for disks that do not answer, and use all this */
+  gboolean held_up;        /* threads wait for disks that do not answer, and use all this */
 
-  GRWLock lock;    /* protects what is below */
-  QfsFs *fs;       /* NULL: not mounted yet, or no more */
+  GRWLock lock; /* protects what is below */
+  QfsFs *fs;    /* NULL: not mounted yet, or no more */
   QfsOwnMount own;
   gboolean ending; /* a signal asked for the end */
 } Serve;
 
-char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store, gboolean is_new) {
+char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
+                         gboolean is_new) {
   g_autofree char *program = qfs_shell_program();
   const char *command = g_getenv("QUORUMFS_UNMOUNT");
   g_autofree char *own = g_strdup_printf("%s umount", program);
   g_autofree char *quoted = qfs_shell_word(mountpoint);
-  return g_strdup_printf("%s %s\n%sstore in %s\nunmount with: %s %s\n", what, mountpoint, is_new ? "new " : "", store,
+  return g_strdup_printf("%s %s\n%sstore in %s\nunmount with: %s %s\n", what, mountpoint,
+                         is_new ? "new " : "", store,
                          command != NULL && *command != '\0' ? command : own, quoted);
 }
 
@@ -108,7 +111,8 @@ static char *metrics_text(gpointer user_data) {
 }
 
 static gboolean serve_metrics(Serve *serve, GError **error) {
-  return serve->metrics == NULL || qfs_metrics_http_start(serve->metrics, metrics_text, serve, error);
+  return serve->metrics == NULL ||
+         qfs_metrics_http_start(serve->metrics, metrics_text, serve, error);
 }
 
 /* Who has given nodes disks of their own wants to know what that is worth. */
@@ -122,10 +126,11 @@ static char *describe_disks(QfsEngine *engine) {
 static void tell_ready(gpointer user_data) {
   Serve *serve = user_data;
   const QfsOptions *options = serve->options;
-  g_autofree char *described =
-      qfs_serve_describe("mounted", serve->point->path, serve->engine->config.store, options->is_new);
+  g_autofree char *described = qfs_serve_describe("mounted", serve->point->path,
+                                                  serve->engine->config.store, options->is_new);
   g_autofree char *disks = describe_disks(serve->engine);
-  g_autofree char *text = serve->quiet ? g_strdup("") : g_strconcat(described, disks, options->note, NULL);
+  g_autofree char *text =
+      serve->quiet ? g_strdup("") : g_strconcat(described, disks, options->note, NULL);
   if (!qfs_daemon_ready(serve->daemon, text)) {
     g_warning("nobody waits for the mount any more: unmounting");
     kill(getpid(), SIGTERM);
@@ -173,10 +178,12 @@ static gboolean prepare_mountpoint(Serve *serve, GError **error) {
   return prepared;
 }
 
-/* Who goes on writing where a killed daemon's mount is must not find the bare directory: the new mount is made elsewhere and
- * takes the place of the dead one in one step. Only root may do that. */
+/* Who goes on writing where a killed daemon's mount is must not find the bare directory: the new
+ * mount is made elsewhere and takes the place of the dead one in one step. Only root may do
+ * that. */
 static char *choose_passage(const Serve *serve, GError **error) {
-  return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error) : NULL;
+  return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error)
+                                               : NULL;
 }
 
 static gboolean leave_passage(Serve *serve, const char *passage, QfsFs **fs, GError **error) {
@@ -209,7 +216,8 @@ static gboolean mount_store(Serve *serve, GError **error) {
       .fuse_options = fuse_options,
       .cached_names = serve->options->cached_names,
       .metrics_url = serve->metrics != NULL ? qfs_metrics_http_url(serve->metrics) : NULL,
-      .noatime = qfs_options_has_fuse(serve->options, "noatime") || qfs_options_has_fuse(serve->options, "ro"),
+      .noatime = qfs_options_has_fuse(serve->options, "noatime") ||
+                 qfs_options_has_fuse(serve->options, "ro"),
       .nodiratime = qfs_options_has_fuse(serve->options, "nodiratime"),
       .ready = tell_ready,
       .ready_data = serve,
@@ -246,7 +254,8 @@ static void unmount_store(Serve *serve) {
   qfs_fs_free(fs);
 }
 
-/* Where the store `dir` is mounted, as far as this process sees mounts; newly allocated, NULL: nowhere. */
+/* Where the store `dir` is mounted, as far as this process sees mounts; newly allocated, NULL:
+ * nowhere. */
 static char *find_mount_of(const char *dir) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   for (guint i = 0; i < mounts->len; i++) {
@@ -275,10 +284,12 @@ static void explain_lock(const char *store, GError *error) {
   const int holder = holder_of(store);
   g_autofree char *users = path == NULL ? qfs_mount_users_of(holder) : NULL;
   if (path != NULL)
-    error->message = g_strdup_printf("%s, on %s; a second store has a directory of its own: -o store=DIR", said, path);
+    error->message = g_strdup_printf(
+        "%s, on %s; a second store has a directory of its own: -o store=DIR", said, path);
   else if (cli_process_is_stopped(holder))
-    error->message = g_strdup_printf("%s, which is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it", said,
-                                     holder, holder);
+    error->message =
+        g_strdup_printf("%s, which is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
+                        said, holder, holder);
   else if (users != NULL)
     error->message = g_strdup_printf("%s, which was detached while in use by %s", said, users);
   else if (holder > 0 && !qfs_process_is_dying(holder)) /* in another mount namespace */
@@ -287,7 +298,8 @@ static void explain_lock(const char *store, GError *error) {
     error->message = g_steal_pointer(&said);
 }
 
-/* How long to wait for a port that is taken: umount(8) returns before the former daemon has given it, and the store, back. */
+/* How long to wait for a port that is taken: umount(8) returns before the former daemon has given
+ * it, and the store, back. */
 static gint64 port_patience_us(const char *store) {
   const int pid = holder_of(store);
   const gboolean is_running = pid > 0 && (kill(pid, 0) == 0 || errno == EPERM);
@@ -299,18 +311,21 @@ static gboolean listen_for_metrics(Serve *serve, GError **error) {
   const QfsOptions *options = serve->options;
   if (options->metrics_len == 0)
     return TRUE;
-  serve->metrics = qfs_metrics_http_listen((const struct sockaddr *)&options->metrics, options->metrics_len,
-                                           port_patience_us(options->engine.store), error);
+  serve->metrics =
+      qfs_metrics_http_listen((const struct sockaddr *)&options->metrics, options->metrics_len,
+                              port_patience_us(options->engine.store), error);
   return serve->metrics != NULL;
 }
 
 static QfsEngine *open_engine(Serve *serve, GError **error) {
   const QfsEngineConfig *config = &serve->options->engine;
-  gint64 until_us = g_get_monotonic_time() + LOCK_PATIENCE_US, look_us = until_us - LOCK_PATIENCE_US + LOOK_US;
+  gint64 until_us = g_get_monotonic_time() + LOCK_PATIENCE_US,
+         look_us = until_us - LOCK_PATIENCE_US + LOOK_US;
   for (;;) {
     GError *failure = NULL;
     QfsEngine *engine = qfs_engine_open_embedded(config, key_changed, serve, &failure);
-    if (engine == NULL && g_get_monotonic_time() > look_us) { /* who keeps files open, or is stopped, may do so for long */
+    /* who keeps files open, or is stopped, may do so for long */
+    if (engine == NULL && g_get_monotonic_time() > look_us) {
       const int holder = holder_of(config->store);
       g_autofree char *users = qfs_mount_users_of(holder);
       until_us = users != NULL || cli_process_is_stopped(holder) ? look_us : until_us;
@@ -357,11 +372,14 @@ static int run(Serve *serve, GError **error) {
   qfs_remount_remember(serve->options);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
-    if (!qfs_rescue_watch(&serve->watcher, serve->own.minor, qfs_metrics_http_socket(serve->metrics)))
-      g_info("no watcher: %s cannot be freed at once if this process is killed", serve->point->path);
+    if (!qfs_rescue_watch(&serve->watcher, serve->own.minor,
+                          qfs_metrics_http_socket(serve->metrics)))
+      g_info("no watcher: %s cannot be freed at once if this process is killed",
+             serve->point->path);
     result = qfs_fs_run(serve->fs) == 0 ? CLI_OK : CLI_FAILED;
     qfs_daemon_ending(serve->daemon);
-    g_clear_pointer(&serve->metrics, qfs_metrics_http_free); /* first of all: the next mount may want the port */
+    /* first of all: the next mount may want the port */
+    g_clear_pointer(&serve->metrics, qfs_metrics_http_free);
     unmount_store(serve);
     /* Before the store is closed: who waits for it finds the mountpoint gone, and makes it. */
     if (serve->point->remove)

@@ -16,8 +16,9 @@ G_BEGIN_DECLS
  * there. */
 int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboolean quiet);
 
-/* What is told to the user: "WHAT MOUNTPOINT", the store's directory and whether it is new, how to unmount. Newly
- * allocated. */
-char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store, gboolean is_new);
+/* What is told to the user: "WHAT MOUNTPOINT", the store's directory and whether it is new, how to
+ * unmount. Newly allocated. */
+char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
+                         gboolean is_new);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* label.c - see label.h. "immutable" makes SQLite read the file alone, without its log and its locks. */
+/* label.c - see label.h. "immutable" makes SQLite read the file alone, without its log and its
+ * locks. */
 #include "storage/label.h"
 
 #include "storage/files/plain_file.h"
@@ -28,15 +29,18 @@ static void take_row(QfsReplicaLabel *label, sqlite3_stmt *row) {
 }
 
 gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label) {
-  static const char sql[] = "SELECT name, value FROM meta WHERE name IN ('node', 'count_records', 'view_store')";
-  g_autofree char *path = g_build_filename(dir, name, NULL), *file = g_filename_to_uri(path, NULL, NULL);
+  static const char sql[] =
+      "SELECT name, value FROM meta WHERE name IN ('node', 'count_records', 'view_store')";
+  g_autofree char *path = g_build_filename(dir, name, NULL),
+                  *file = g_filename_to_uri(path, NULL, NULL);
   g_autofree char *uri = g_strconcat(file != NULL ? file : "", "?immutable=1", NULL);
   QfsReplicaLabel label = {0};
   sqlite3 *db = NULL;
   sqlite3_stmt *rows = NULL;
   int code = SQLITE_ERROR;
   qfs_connection_configure();
-  if (file != NULL && sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, NULL) == SQLITE_OK) {
+  if (file != NULL &&
+      sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, NULL) == SQLITE_OK) {
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL);
     sqlite3_progress_handler(db, WORK_MAX, give_up, NULL);
     if (sqlite3_prepare_v2(db, sql, -1, &rows, NULL) == SQLITE_OK)
@@ -69,7 +73,8 @@ static gboolean read_at(int fd, gint64 offset, guint8 *bytes, gsize len) {
 
 static guint schema_at(int fd, gint64 offset) {
   guint8 head[HEAD_BYTES];
-  const gboolean is_ours = read_at(fd, offset, head, sizeof head) && memcmp(head, "SQLite format 3", 16) == 0 &&
+  const gboolean is_ours = read_at(fd, offset, head, sizeof head) &&
+                           memcmp(head, "SQLite format 3", 16) == 0 &&
                            number_at(head, 68) == QFS_SCHEMA_APPLICATION_ID;
   return is_ours ? number_at(head, 60) : 0;
 }
@@ -81,14 +86,17 @@ static guint schema_in_log(int fd) {
   if (!read_at(fd, 0, log, sizeof log))
     return 0;
   const gint64 step = FRAME_HEAD_BYTES + (gint64)number_at(log, 8);
-  for (gint64 at = LOG_HEAD_BYTES; schema == 0 && read_at(fd, at, frame, sizeof frame) && memcmp(frame + 8, log + 16, 8) == 0; at += step)
+  for (gint64 at = LOG_HEAD_BYTES;
+       schema == 0 && read_at(fd, at, frame, sizeof frame) && memcmp(frame + 8, log + 16, 8) == 0;
+       at += step)
     if (number_at(frame, 0) == 1)
       schema = schema_at(fd, at + FRAME_HEAD_BYTES);
   return schema;
 }
 
 guint qfs_replica_schema(const char *dir) {
-  g_autofree char *path = g_build_filename(dir, "replica.db", NULL), *log_path = g_strconcat(path, "-wal", NULL);
+  g_autofree char *path = g_build_filename(dir, "replica.db", NULL),
+                  *log_path = g_strconcat(path, "-wal", NULL);
   const int file = qfs_plain_open(path, O_RDONLY), log = qfs_plain_open(log_path, O_RDONLY);
   guint schema = schema_at(file, 0);
   if (schema == 0 && file >= 0)

@@ -5,7 +5,8 @@
 
 #define LIST_ROWS 512
 
-gboolean qfs_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_record, GError **error) {
+gboolean qfs_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                         GError **error) {
   g_autoptr(QfsRecord) record = NULL;
   if (!replica->ops->record_get(replica, key, &record, error))
     return FALSE;
@@ -21,7 +22,8 @@ static const char *name_of(const QfsRecord *record) {
 }
 
 /* Rows that are no tombstones, page by page, until there is one more than `limit`. */
-static gboolean list(QfsReplica *replica, const char *dir, const char *after, guint limit, GPtrArray *out, GError **error) {
+static gboolean list(QfsReplica *replica, const char *dir, const char *after, guint limit,
+                     GPtrArray *out, GError **error) {
   g_autofree char *from = g_strdup(after);
   gboolean more = TRUE;
   while (more && out->len <= limit) {
@@ -38,8 +40,8 @@ static gboolean list(QfsReplica *replica, const char *dir, const char *after, gu
   return TRUE;
 }
 
-gboolean qfs_tree_list(QfsReplica *replica, const char *dir, const char *after, guint limit, GPtrArray *out,
-                       gboolean *out_more, GError **error) {
+gboolean qfs_tree_list(QfsReplica *replica, const char *dir, const char *after, guint limit,
+                       GPtrArray *out, gboolean *out_more, GError **error) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   if (!list(replica, dir, after, limit, rows, error))
     return FALSE;
@@ -51,7 +53,8 @@ gboolean qfs_tree_list(QfsReplica *replica, const char *dir, const char *after, 
 
 /* ---- reading ---- */
 
-static void put_bytes(guint8 *buffer, guint64 from, guint64 to, guint64 at, GBytes *bytes, guint64 end) {
+static void put_bytes(guint8 *buffer, guint64 from, guint64 to, guint64 at, GBytes *bytes,
+                      guint64 end) {
   gsize len;
   const guint8 *data = g_bytes_get_data(bytes, &len);
   guint64 first = MAX(from, at), last = MIN(MIN(to, at + len), end);
@@ -60,11 +63,11 @@ static void put_bytes(guint8 *buffer, guint64 from, guint64 to, guint64 at, GByt
 }
 
 /* Has the replica any chunk of the object? */
-static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *out_has, GError **error) {
+static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *out_has,
+                           GError **error) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
-  const QfsChunk before = {.object = {object.placement, object.unique - 1},
-                           .index = G_MAXINT64,
-                           .version = G_MAXUINT64};
+  const QfsChunk before = {
+      .object = {object.placement, object.unique - 1}, .index = G_MAXINT64, .version = G_MAXUINT64};
   gboolean more;
   if (!replica->ops->chunk_list(replica, &before, 1, rows, &more, error))
     return FALSE;
@@ -73,14 +76,15 @@ static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *ou
 }
 
 /* Chunk rows of [from, to) of the value, where there are any. */
-static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint64 from, guint64 to, guint8 *buffer,
-                            QfsTreeBytes *out_where, GError **error) {
+static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint64 from, guint64 to,
+                            guint8 *buffer, QfsTreeBytes *out_where, GError **error) {
   gboolean found = FALSE, newer = FALSE, has = TRUE;
   guint64 end = MIN(to, record->tail_offset);
   for (guint64 index = from / QFS_CHUNK_SIZE; index * QFS_CHUNK_SIZE < end; index++) {
     g_autoptr(QfsChunk) chunk = NULL;
     gboolean newer_here = FALSE;
-    if (!qfs_replica_chunk(replica, record->object, index, record->spans, &chunk, &newer_here, error))
+    if (!qfs_replica_chunk(replica, record->object, index, record->spans, &chunk, &newer_here,
+                           error))
       return FALSE;
     newer = newer || newer_here;
     found = found || chunk != NULL;
@@ -100,7 +104,8 @@ gboolean qfs_tree_read(QfsReplica *replica, const QfsRecord *record, guint64 off
   guint64 from = MIN(offset, record->attr.size), to = from + MIN(length, record->attr.size - from);
   g_autofree guint8 *buffer = g_malloc0(MAX(to - from, 1));
   QfsTreeBytes where = QFS_TREE_HERE;
-  if (!qfs_object_is_none(record->object) && !read_chunks(replica, record, from, to, buffer, &where, error))
+  if (!qfs_object_is_none(record->object) &&
+      !read_chunks(replica, record, from, to, buffer, &where, error))
     return FALSE;
   put_bytes(buffer, from, to, record->tail_offset, record->tail, record->attr.size);
   *out_where = where;

@@ -81,7 +81,7 @@ run_all() { # LOG
 
 run_threads() { # LOG
   local name
-  local -a unit=(env_thread effects store engine links allowed linked lives starts mend events) fixed=()
+  local -a unit=(env_thread effects store engine links allowed linked lives starts repair events) fixed=()
   # Where addresses are more random than it knows, ThreadSanitizer does not start.
   ! setarch -R true 2>/dev/null || fixed=(setarch -R)
   CC=${CC:-gcc} make_build "$build-thread" -Db_sanitize=thread >"$1" 2>&1 &&

@@ -8,7 +8,8 @@ gboolean qfs_choose_number(QfsTxn *txn, guint64 *out) {
   return *out != 0 || txn->ops->number(txn, out);
 }
 
-QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number, guint64 timestamp) {
+QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
+                        guint64 timestamp) {
   QfsRecord *record = qfs_record_new(request->key);
   QfsAttr *attr = &record->attr;
   record->kind = kind;
@@ -51,7 +52,8 @@ static gboolean require_orphans(QfsTxn *txn) {
 void qfs_rule_create(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   QfsName name;
-  if (!read_free_name(txn, &name) || ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
+  if (!read_free_name(txn, &name) ||
+      ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
     return;
   /* F4. A directory takes the number and the floor of the last one of its name. */
   const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;

@@ -57,6 +57,7 @@ gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
   }
   if (directory == NULL)
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
-  const QfsStatus status = request->may(above, qfs_record_exists(name->file) ? name->file : NULL, request);
+  const QfsStatus status =
+      request->may(above, qfs_record_exists(name->file) ? name->file : NULL, request);
   return status == QFS_OK || qfs_txn_refuse(txn, status);
 }

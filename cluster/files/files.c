@@ -13,12 +13,9 @@ static void rule_get(QfsTxn *txn) {
 
 void qfs_files_decide(QfsTxn *txn) {
   static void (*const rules[])(QfsTxn *) = {
-      [QFS_REQUEST_GET] = rule_get,
-      [QFS_REQUEST_WRITE] = qfs_rule_write,
-      [QFS_REQUEST_CREATE] = qfs_rule_create,
-      [QFS_REQUEST_SETATTR] = qfs_rule_setattr,
-      [QFS_REQUEST_REMOVE] = qfs_rule_remove,
-      [QFS_REQUEST_RENAME] = qfs_rule_rename,
+      [QFS_REQUEST_GET] = rule_get,           [QFS_REQUEST_WRITE] = qfs_rule_write,
+      [QFS_REQUEST_CREATE] = qfs_rule_create, [QFS_REQUEST_SETATTR] = qfs_rule_setattr,
+      [QFS_REQUEST_REMOVE] = qfs_rule_remove, [QFS_REQUEST_RENAME] = qfs_rule_rename,
       [QFS_REQUEST_LINK] = qfs_rule_link,
   };
   const QfsRequestType type = txn->request->type;

@@ -110,7 +110,8 @@ void qfs_rule_link(QfsTxn *txn) {
   QfsName from, to;
   guint64 timestamp;
   if (!read_linkable(txn, &from, &to) || !qfs_require_parent(txn, to.key, NULL) ||
-      !qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)), &timestamp))
+      !qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
+                            &timestamp))
     return;
   QfsRecord *file;
   if (qfs_key_is_in(from.file->key, QFS_LINK_DIR)) {

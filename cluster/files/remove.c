@@ -4,7 +4,8 @@
 static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
   const guint flags = txn->request->flags;
   if (!qfs_record_exists(entry))
-    return !(flags & (QFS_REMOVE_MUST_EXIST | QFS_REMOVE_DIRECTORY)) || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+    return !(flags & (QFS_REMOVE_MUST_EXIST | QFS_REMOVE_DIRECTORY)) ||
+           qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if (!qfs_is_directory(entry))
     return !(flags & QFS_REMOVE_DIRECTORY) || qfs_txn_refuse(txn, QFS_NOT_DIRECTORY);
   if (flags & QFS_REMOVE_NON_DIRECTORY)
@@ -35,8 +36,10 @@ static void remove_entry(QfsTxn *txn, const QfsName *name) {
   guint64 timestamp;
   if (!choose_tombstone_timestamp(txn, qfs_name_timestamp(name), &timestamp))
     return;
-  const gboolean is_repeated = entry != NULL && !qfs_record_exists(entry) && entry->timestamp == timestamp;
-  QfsRecord *tombstone = is_repeated ? qfs_record_ref(entry) : tombstone_over(txn, entry, timestamp);
+  const gboolean is_repeated =
+      entry != NULL && !qfs_record_exists(entry) && entry->timestamp == timestamp;
+  QfsRecord *tombstone =
+      is_repeated ? qfs_record_ref(entry) : tombstone_over(txn, entry, timestamp);
   if (qfs_put_if_newer(txn, entry, tombstone))
     qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }
@@ -53,9 +56,11 @@ static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   }
   guint64 of_file = of_name;
   const gboolean is_of_clock = !(txn->request->flags & QFS_REMOVE_TIMESTAMP) && of_name > stored;
-  if (!is_of_clock && qfs_name_is_outlived(txn, name) && !qfs_choose_timestamp(txn, stored, &of_file))
+  if (!is_of_clock && qfs_name_is_outlived(txn, name) &&
+      !qfs_choose_timestamp(txn, stored, &of_file))
     return;
-  const QfsRecord *tombstone = qfs_txn_put(txn, name->entry, qfs_tombstone(txn, name->key, of_name));
+  const QfsRecord *tombstone =
+      qfs_txn_put(txn, name->entry, qfs_tombstone(txn, name->key, of_name));
   const QfsRecord *left = qfs_name_drop(txn, name, of_file);
   qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
   qfs_txn_answer(txn, left != NULL ? left : tombstone, name->file);

@@ -27,37 +27,43 @@ static gboolean read_movable(QfsTxn *txn, QfsName *from, QfsName *to) {
   const QfsStatus status = check_kinds(txn->request->flags, from->entry, to->entry);
   if (status != QFS_OK)
     return qfs_txn_refuse(txn, status);
-  if (qfs_record_is_link(from->entry) && qfs_record_is_link(to->entry) && g_bytes_equal(from->entry->tail, to->entry->tail))
+  if (qfs_record_is_link(from->entry) && qfs_record_is_link(to->entry) &&
+      g_bytes_equal(from->entry->tail, to->entry->tail))
     return FALSE;
   return qfs_names_follow(txn, from, to);
 }
 
 static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to) {
   if (txn->request->flags & QFS_RENAME_EXCHANGE)
-    return qfs_require_no_loop(txn, from->entry, to->key) && qfs_require_no_loop(txn, to->entry, from->key);
+    return qfs_require_no_loop(txn, from->entry, to->key) &&
+           qfs_require_no_loop(txn, to->entry, from->key);
   if (!qfs_require_parent(txn, to->key, NULL))
     return FALSE;
-  if (qfs_is_directory(to->entry) && !BROKEN(full_directory_replaced) && !qfs_require_empty(txn, to->entry))
+  if (qfs_is_directory(to->entry) && !BROKEN(full_directory_replaced) &&
+      !qfs_require_empty(txn, to->entry))
     return FALSE;
   return qfs_require_no_loop(txn, from->entry, to->key);
 }
 
 /* Is it a directory, or the tombstone of one? */
 static gboolean was_directory(const QfsRecord *record) {
-  return qfs_is_directory(record) ||
-         (record != NULL && !qfs_record_exists(record) && (record->number != 0 || record->digest != 0));
+  return qfs_is_directory(record) || (record != NULL && !qfs_record_exists(record) &&
+                                      (record->number != 0 || record->digest != 0));
 }
 
 /* Writes the entry of `from` at `to`. Returns the next version of its file, borrowed. */
-static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to, guint64 timestamp) {
-  QfsRecord *moved = qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
+static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to,
+                             guint64 timestamp) {
+  QfsRecord *moved =
+      qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
   if (qfs_is_directory(moved) && was_directory(to->entry) && !BROKEN(replaced_directory_forgotten))
     moved->digest = timestamp; /* F4 */
   if (!qfs_key_is_nameless(to->key))
     qfs_tell(txn, QFS_CHANGE_RENAME, moved, from->key);
   if (from->file == from->entry || qfs_name_dangles(from))
     return moved;
-  return qfs_txn_put(txn, from->file, qfs_next_version(txn, from->file, from->file->key, timestamp));
+  return qfs_txn_put(txn, from->file,
+                     qfs_next_version(txn, from->file, from->file->key, timestamp));
 }
 
 /* Writes the old name: a whiteout of this number, or with 0 a tombstone. */
@@ -80,9 +86,11 @@ void qfs_rule_rename(QfsTxn *txn) {
   guint64 timestamp, whiteout = 0;
   if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to))
     return;
-  if ((flags & QFS_RENAME_WHITEOUT) && !BROKEN(whiteout_not_left) && !qfs_choose_number(txn, &whiteout))
+  if ((flags & QFS_RENAME_WHITEOUT) && !BROKEN(whiteout_not_left) &&
+      !qfs_choose_number(txn, &whiteout))
     return;
-  if (!qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)), &timestamp))
+  if (!qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
+                            &timestamp))
     return;
 
   const QfsRecord *moved = move(txn, &from, &to, timestamp);

@@ -71,7 +71,8 @@ gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out);
 /* Compare-and-swap: `stored` has to have request->if_timestamp. QFS_STALE. */
 gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored);
 /* The next version of `from`, at `key`, with the request's time as ctime; a new reference. */
-QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char *key, guint64 timestamp);
+QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char *key,
+                            guint64 timestamp);
 /* A new reference. Its ctime tells the collector its age. */
 QfsRecord *qfs_tombstone(QfsTxn *txn, const char *key, guint64 timestamp);
 /* Last writer wins: writes `record` (taken over) if it is newer than `stored`, and answers with the
@@ -87,7 +88,8 @@ static inline void qfs_set_bytes(GBytes **field, GBytes *bytes) {
   g_bytes_unref(*field);
   *field = bytes;
 }
-/* Is it a key of the store's own that no name leads to, as that of an open file that was removed? */
+/* Is it a key of the store's own that no name leads to, as that of an open file that was
+ * removed? */
 static inline gboolean qfs_key_is_nameless(const char *key) {
   return key[0] == '/' && !qfs_key_is_in(key, QFS_LINK_DIR);
 }

@@ -12,13 +12,15 @@ gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
 }
 
 gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored) {
-  if (txn->request->if_timestamp == (qfs_record_exists(stored) ? stored->timestamp : 0) || BROKEN(condition_ignored))
+  if (txn->request->if_timestamp == (qfs_record_exists(stored) ? stored->timestamp : 0) ||
+      BROKEN(condition_ignored))
     return TRUE;
   qfs_txn_answer(txn, stored, NULL);
   return qfs_txn_refuse(txn, QFS_STALE);
 }
 
-QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char *key, guint64 timestamp) {
+QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char *key,
+                            guint64 timestamp) {
   QfsRecord *record = qfs_record_copy(from);
   g_free(record->key);
   record->key = g_strdup(key);

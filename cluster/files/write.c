@@ -12,7 +12,8 @@ static gboolean read_file(QfsTxn *txn, QfsName *name) {
 }
 
 static gboolean require_value(QfsTxn *txn, const QfsRecord *file) {
-  return file->kind == QFS_KIND_VALUE || qfs_txn_refuse(txn, qfs_is_directory(file) ? QFS_IS_DIRECTORY : QFS_INVALID);
+  return file->kind == QFS_KIND_VALUE ||
+         qfs_txn_refuse(txn, qfs_is_directory(file) ? QFS_IS_DIRECTORY : QFS_INVALID);
 }
 
 /* Ends the request without a change, and shows the requester what is there. */
@@ -59,14 +60,17 @@ static gboolean keeps_size(const QfsRequest *request) {
 }
 
 static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
-  static const guint not_in_place =
-      QFS_WRITE_REPLACE | QFS_WRITE_APPEND | QFS_WRITE_CREATE | QFS_WRITE_STAGED | QFS_WRITE_TIMESTAMP;
+  static const guint not_in_place = QFS_WRITE_REPLACE | QFS_WRITE_APPEND | QFS_WRITE_CREATE |
+                                    QFS_WRITE_STAGED | QFS_WRITE_TIMESTAMP;
   const QfsRequest *request = txn->request;
   const guint flags = request->flags;
   const gboolean in_place = (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW | QFS_WRITE_KEEP_SIZE)) != 0;
-  if ((in_place && (flags & not_in_place)) || ((flags & QFS_WRITE_TIMESTAMP) && !(flags & QFS_WRITE_REPLACE)))
+  if ((in_place && (flags & not_in_place)) ||
+      ((flags & QFS_WRITE_TIMESTAMP) && !(flags & QFS_WRITE_REPLACE)))
     return qfs_txn_refuse(txn, QFS_INVALID);
-  const guint64 len = request->data != NULL ? g_bytes_get_size(request->data) : in_place ? request->length : 0;
+  const guint64 len = request->data != NULL ? g_bytes_get_size(request->data)
+                      : in_place            ? request->length
+                                            : 0;
   if (request->offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - request->offset ||
       ((flags & QFS_WRITE_ZERO) && !qfs_plan_may_cut(base, request->offset, request->offset + len)))
     return qfs_txn_refuse(txn, QFS_TOO_BIG);
@@ -81,7 +85,8 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   if (!exists && !(request->flags & QFS_WRITE_CREATE))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if ((exists && !require_value(txn, base)) ||
-      ((request->flags & QFS_WRITE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, base)) || !require_limits(txn, base))
+      ((request->flags & QFS_WRITE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, base)) ||
+      !require_limits(txn, base))
     return FALSE;
   if (keeps_size(request) && request->offset >= base->attr.size)
     return leave_as_it_is(txn, base, QFS_OK);
@@ -94,7 +99,8 @@ static gboolean require_place(QfsTxn *txn) {
   guint64 floor;
   if (!qfs_require_parent(txn, request->key, &floor))
     return FALSE;
-  if ((request->flags & QFS_WRITE_TIMESTAMP) && floor != 0 && request->timestamp <= floor && !BROKEN(moved_away_forgotten))
+  if ((request->flags & QFS_WRITE_TIMESTAMP) && floor != 0 && request->timestamp <= floor &&
+      !BROKEN(moved_away_forgotten))
     return qfs_superseded(txn, NULL, floor);
   return TRUE;
 }
@@ -106,7 +112,8 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   guint64 number = 0, timestamp = request->timestamp;
   if (is_new && (!require_place(txn) || !qfs_choose_number(txn, &number)))
     return NULL;
-  if (!(request->flags & QFS_WRITE_TIMESTAMP) && !qfs_choose_timestamp(txn, base != NULL ? base->timestamp : 0, &timestamp))
+  if (!(request->flags & QFS_WRITE_TIMESTAMP) &&
+      !qfs_choose_timestamp(txn, base != NULL ? base->timestamp : 0, &timestamp))
     return NULL;
   if (is_new) {
     QfsRecord *record = qfs_new_file(request, QFS_KIND_VALUE, number, timestamp);
@@ -136,8 +143,9 @@ static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint64 offset = txn->request->offset, length = txn->request->length;
   const guint flags = txn->request->flags;
   lay_out(txn, record, base,
-          flags & QFS_WRITE_ZERO ? qfs_plan_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
-                                 : qfs_plan_truncate(base, MAX(offset + length, base->attr.size)));
+          flags & QFS_WRITE_ZERO
+              ? qfs_plan_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
+              : qfs_plan_truncate(base, MAX(offset + length, base->attr.size)));
   const guint64 chain[] = {base->digest, offset, length, flags & QFS_WRITE_ZERO};
   record->digest = qfs_digest(chain, sizeof chain);
 }
@@ -148,7 +156,8 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   gsize len = request->data != NULL ? g_bytes_get_size(request->data) : 0;
   if (keeps_size(request))
     len = MIN(len, base->attr.size - request->offset);
-  g_autoptr(GBytes) data = len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
+  g_autoptr(GBytes) data =
+      len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
   if (request->flags & QFS_WRITE_APPEND)
     txn->offset = replace ? 0 : base->attr.size;
   lay_out(txn, record, base, qfs_plan_write(base, replace, txn->offset, data));
@@ -206,7 +215,8 @@ void qfs_rule_setattr(QfsTxn *txn) {
   const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
   const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
   /* Of equal timestamps the later atime wins; but times before 1970 sort above later ones. */
-  const gboolean keeps_timestamp = is_note && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
+  const gboolean keeps_timestamp =
+      is_note && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
   guint64 timestamp = base->timestamp;
   if (!keeps_timestamp && !qfs_choose_timestamp(txn, base->timestamp, &timestamp))
     return;

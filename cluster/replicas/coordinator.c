@@ -25,7 +25,8 @@ void qfs_wake_at(QfsCoordinator *c, gint64 at_us) {
 }
 
 guint64 qfs_next_seq(QfsCoordinator *c) {
-  /* Of the view, which a majority has: a greater epoch that somebody promised may be another coordinator's. */
+  /* Of the view, which a majority has: a greater epoch that somebody promised may be another
+   * coordinator's. */
   c->last_seq = QFS_SEQ(c->view.epoch, ++c->counter);
   return c->last_seq;
 }
@@ -45,9 +46,11 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   qfs_record_cache_init(c);
   qfs_directories_init(c);
   c->writes.intents = g_ptr_array_new();
-  c->writes.intents_of = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+  c->writes.intents_of =
+      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   c->chunks.objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
-  c->chunks.given_up = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
+  c->chunks.given_up =
+      g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
   c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunks.next_object = env->random(env);
   return c;
@@ -286,8 +289,9 @@ void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer) {
   if (is_damage)
     want_quarantine(peer, objection);
   if (c->view.epoch != 0)
-    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: its replica can't be used, %s: it is rebuilt from its peers",
-            peer->index, objection);
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u: its replica can't be used, %s: it is rebuilt from its peers", peer->index,
+            objection);
 }
 
 static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -299,7 +303,8 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   }
   gint64 took_us = peer->greeted_us != 0 ? c->env->now_us(c->env) - peer->greeted_us : 0;
   const gboolean others_count = c->serving && c->recovery == NULL && !c->blocked;
-  if (others_count && took_us > (gint64)c->config.timeout_ms * 375 && qfs_peer_is_left_behind(c, peer, took_us)) {
+  if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
+      qfs_peer_is_left_behind(c, peer, took_us)) {
     peer->is_slow = TRUE; /* it would not get far: it is asked again after a while */
     peer->suspicions++;
     peer->rpc_us = took_us;
@@ -399,16 +404,19 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   }
 }
 
-/* A node refuses it while it has space for everything else: replicated_write.c waits, repairs are tried again. */
+/* A node refuses it while it has space for everything else: replicated_write.c waits, repairs are
+ * tried again. */
 static gboolean brings_data(QfsMessageType type) {
-  return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_REPAIR;
+  return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT ||
+         type == QFS_MESSAGE_REPAIR;
 }
 
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   switch (reply->status) {
   case QFS_OK:
     return TRUE;
-  case QFS_STALE: /* it promised a newer epoch: propose one above that, unless ours is above it by now */
+  /* it promised a newer epoch: propose one above that, unless ours is above it by now */
+  case QFS_STALE:
     if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.view.epoch)) {
       c->epoch_seen = MAX(c->epoch_seen, reply->epoch);
       c->view_stale = TRUE;
@@ -441,15 +449,19 @@ void qfs_peers_leave_full(QfsCoordinator *c) {
   const QfsNodeSet full = c->full & qfs_peers_alive(c);
   c->full = 0;
   c->stays_full = qfs_peers_suffice(c, ~full) ? 0 : full;
-  if (full == 0 || c->stays_full != 0) /* a disk that they share: who is given up could not be read either */
+  /* a disk that they share: who is given up could not be read either */
+  if (full == 0 || c->stays_full != 0)
     return;
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
-    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1], "disk full: it can't even write down what it has", FALSE);
+    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1],
+                  "disk full: it can't even write down what it has", FALSE);
 }
 
 /* ---- questions ---- */
 
-gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) { return c->serving; }
+gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) {
+  return c->serving;
+}
 
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
   return !c->serving && c->recovery == NULL && qfs_peers_in(c, PEER_OPENING) == 0;
@@ -461,13 +473,16 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
   if (!qfs_is_at_rest(c) && qfs_may_rest(c) && c->quorum && !c->blocked)
     return FALSE;
   return c->settle.told >= c->settled && !c->settle.is_running && !qfs_garbage_waits(c) &&
-         c->tombstone_gc.run == NULL && !c->tombstone_gc.again && (c->closing || !qfs_chunk_gc_is_due(c)) &&
-         qfs_peers_in(c, PEER_JOINING) == 0 &&
+         c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&
+         (c->closing || !qfs_chunk_gc_is_due(c)) && qfs_peers_in(c, PEER_JOINING) == 0 &&
          (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
-         (c->closing || (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));
+         (c->closing ||
+          (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));
 }
 
-const char *qfs_coordinator_failure(const QfsCoordinator *c) { return c->failure; }
+const char *qfs_coordinator_failure(const QfsCoordinator *c) {
+  return c->failure;
+}
 
 QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *c, const char *key) {
   return qfs_holders(c, qfs_key_hash(key));

@@ -4,24 +4,24 @@
  */
 #pragma once
 
-#include "cluster/replicas/protocol/hybrid_clock.h"
 #include "cluster/replicas/coordinator.h"
 #include "cluster/replicas/listeners.h"
-#include "cluster/replicas/requests/directories.h"
-#include "cluster/replicas/replication/replicated_write.h"
-#include "cluster/replicas/replication/key_state.h"
-#include "cluster/replicas/repair/repair.h"
-#include "cluster/replicas/rebalance/rebalance.h"
-#include "cluster/replicas/replication/chunked_values.h"
-#include "cluster/replicas/requests/requests.h"
 #include "cluster/replicas/membership/peer.h"
-#include "cluster/replicas/protocol/placement.h"
-#include "cluster/value_layout.h"
-#include "cluster/replicas/replication/quota.h"
-#include "cluster/replicas/replication/hedged_reads.h"
-#include "cluster/replicas/replication/disk_space.h"
-#include "cluster/replicas/recovery/start.h"
 #include "cluster/replicas/membership/view.h"
+#include "cluster/replicas/protocol/hybrid_clock.h"
+#include "cluster/replicas/protocol/placement.h"
+#include "cluster/replicas/rebalance/rebalance.h"
+#include "cluster/replicas/recovery/start.h"
+#include "cluster/replicas/repair/repair.h"
+#include "cluster/replicas/replication/chunked_values.h"
+#include "cluster/replicas/replication/disk_space.h"
+#include "cluster/replicas/replication/hedged_reads.h"
+#include "cluster/replicas/replication/key_state.h"
+#include "cluster/replicas/replication/quota.h"
+#include "cluster/replicas/replication/replicated_write.h"
+#include "cluster/replicas/requests/directories.h"
+#include "cluster/replicas/requests/requests.h"
+#include "cluster/value_layout.h"
 
 G_BEGIN_DECLS
 
@@ -40,26 +40,26 @@ struct QfsCoordinator {
 
   /* ---- membership/ ---- */
 
-  guint n_peers; /* node processes; the view says how many belong to the store */
+  guint n_peers;                   /* node processes; the view says how many belong to the store */
   QfsPeer peer[QFS_NODES_MAX + 1]; /* from 1 */
   guint64 next_incarnation;
-  gboolean joiner_lost; /* writes that waited only for a lost node may be complete */
-  QfsNodeSet full;       /* had no space for a mark or a removal since the last settling */
-  QfsNodeSet stays_full; /* of these, the nodes that the others could not do without */
+  gboolean joiner_lost;   /* writes that waited only for a lost node may be complete */
+  QfsNodeSet full;        /* had no space for a mark or a removal since the last settling */
+  QfsNodeSet stays_full;  /* of these, the nodes that the others could not do without */
   QfsNodeSet losses_told; /* evicted nodes that config.lost was told of */
 
   QfsView view; /* durable at a majority */
   gboolean view_known;
-  gboolean view_proven; /* this coordinator saw that majority; else a start chose the view */
-  gboolean view_stable; /* no proposal is under way */
-  gboolean view_stale;  /* nodes may have promised a newer epoch */
-  gboolean view_dirty;  /* peers changed: qfs_after_event looks again */
-  gboolean quorum;      /* a majority answers, and the in-sync set may be changed at will */
+  gboolean view_proven;   /* this coordinator saw that majority; else a start chose the view */
+  gboolean view_stable;   /* no proposal is under way */
+  gboolean view_stale;    /* nodes may have promised a newer epoch */
+  gboolean view_dirty;    /* peers changed: qfs_after_event looks again */
+  gboolean quorum;        /* a majority answers, and the in-sync set may be changed at will */
   gint64 view_changed_us; /* when the in-sync set changed last */
-  guint64 base_epoch;   /* of the view that brought the base set and the layout */
-  guint64 set_after;    /* later operations were sent under the present holders */
-  guint64 first_epoch;  /* of this coordinator's life */
-  guint64 epoch_seen;   /* the greatest that was ever seen or proposed */
+  guint64 base_epoch;     /* of the view that brought the base set and the layout */
+  guint64 set_after;      /* later operations were sent under the present holders */
+  guint64 first_epoch;    /* of this coordinator's life */
+  guint64 epoch_seen;     /* the greatest that was ever seen or proposed */
 
   struct {
     QfsView view;
@@ -115,7 +115,7 @@ struct QfsCoordinator {
     GHashTable *intents_of; /* key -> GPtrArray of the unsettled intents that name it */
     gint64 full_retry_us;   /* full nodes are asked again then; 0: none is full */
     gboolean has_obsolete;
-    gboolean has_deferred;  /* copies wait for their prerequisites */
+    gboolean has_deferred; /* copies wait for their prerequisites */
   } writes;
   guint intents_leaving; /* unanswered requests to remove an intent */
 
@@ -132,7 +132,7 @@ struct QfsCoordinator {
     GQueue garbage;       /* by seq */
     guint64 extend_above; /* spans that end up to here are not extended */
     guint64 next_object;
-    guint open_writes;    /* have sent chunks, and their record is not at all holders */
+    guint open_writes; /* have sent chunks, and their record is not at all holders */
   } chunks;
 
   struct {
@@ -142,10 +142,10 @@ struct QfsCoordinator {
   } reads;
 
   struct {
-    gint64 at_us;        /* the next round; 0: nothing is to be settled */
-    guint64 id, done;    /* of the round that began last, and that ended well last */
-    guint64 told;        /* c->settled as every in-sync node has been told it */
-    guint64 at_proposal; /* c->settled when the view was proposed */
+    gint64 at_us;                /* the next round; 0: nothing is to be settled */
+    guint64 id, done;            /* of the round that began last, and that ended well last */
+    guint64 told;                /* c->settled as every in-sync node has been told it */
+    guint64 at_proposal;         /* c->settled when the view was proposed */
     guint64 n_issued, n_settled; /* writes */
     /* The present round. */
     gboolean is_running;
@@ -154,12 +154,12 @@ struct QfsCoordinator {
   } settle;
 
   struct {
-    gboolean awake;         /* something has begun after `rested` */
-    guint64 woken, rested;  /* the greatest that are known: replica.h */
-    guint64 rested_told;    /* as every in-sync node has been told it */
-    QfsNodeSet woken_at;    /* these nodes have `woken` */
+    gboolean awake;          /* something has begun after `rested` */
+    guint64 woken, rested;   /* the greatest that are known: replica.h */
+    guint64 rested_told;     /* as every in-sync node has been told it */
+    QfsNodeSet woken_at;     /* these nodes have `woken` */
     QfsNodeSet woken_synced; /* these have it on stable storage */
-    gboolean wakes_durably; /* nodes are asked for the latter */
+    gboolean wakes_durably;  /* nodes are asked for the latter */
   } rest;
 
   /* ---- requests/ ---- */
@@ -183,20 +183,20 @@ struct QfsCoordinator {
     guint64 forced_seq;   /* the command waits until this operation is settled */
     guint64 removed;      /* since the last run that came to its end */
     guint64 last_removed;
-    gint64 last_ms;       /* wall clock; 0: no run has ended yet */
+    gint64 last_ms; /* wall clock; 0: no run has ended yet */
   } tombstone_gc;
 
   struct {
     QfsChunkGc *run;
     gboolean wanted;
-    gboolean forced;   /* by command, which waits for its end */
-    guint64 seq;       /* the next run waits until this operation is settled */
-    gint64 at_us;      /* and begins no sooner */
-    guint64 runs;      /* that passed nothing over */
+    gboolean forced; /* by command, which waits for its end */
+    guint64 seq;     /* the next run waits until this operation is settled */
+    gint64 at_us;    /* and begins no sooner */
+    guint64 runs;    /* that passed nothing over */
     guint64 last_removed;
-    guint64 proven;    /* rows of writes below this number all belong to records */
-    gboolean proving;  /* a run has ended */
-    guint64 proof;     /* becomes `proven` when all nodes know `proof_seq` as settled */
+    guint64 proven;   /* rows of writes below this number all belong to records */
+    gboolean proving; /* a run has ended */
+    guint64 proof;    /* becomes `proven` when all nodes know `proof_seq` as settled */
     guint64 proof_seq;
   } chunk_gc;
 
@@ -222,7 +222,7 @@ struct QfsCoordinator {
   /* ---- repair/ ---- */
 
   struct {
-    GQueue queue;      /* QfsRepair in the order in which they were found */
+    GQueue queue; /* QfsRepair in the order in which they were found */
     guint running;
     GQueue lost;       /* QfsRepair without a good copy: looked at again, one by one */
     gint64 lost_at_us; /* the next of these then */

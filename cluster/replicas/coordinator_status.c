@@ -1,6 +1,6 @@
 /* coordinator_status.c - what the coordinator tells of its nodes and of itself. */
-#include "cluster/replicas/node/node.h"
 #include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/node/node.h"
 
 #include <string.h>
 
@@ -23,7 +23,8 @@ static QfsNodeState closed_state(const QfsPeer *peer) {
 static QfsNodeState state_of(const QfsCoordinator *c, const QfsPeer *peer) {
   switch (peer->state) {
   case PEER_TRUSTED:
-    return qfs_set_has(qfs_peers_silent(c), peer->index) ? QFS_NODE_STATE_FAILED : QFS_NODE_STATE_UP;
+    return qfs_set_has(qfs_peers_silent(c), peer->index) ? QFS_NODE_STATE_FAILED
+                                                         : QFS_NODE_STATE_UP;
   case PEER_JOINING:
   case PEER_KNOWN:
     return peer->rebuild ? QFS_NODE_STATE_REBUILDING : QFS_NODE_STATE_CATCHING_UP;
@@ -41,7 +42,9 @@ QfsNodeState qfs_coordinator_node_state(const QfsCoordinator *c, guint node) {
   return node >= 1 && node <= c->n_peers ? state_of(c, &c->peer[node]) : QFS_NODE_STATE_DOWN;
 }
 
-QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *c) { return qfs_peers_in(c, PEER_TRUSTED); }
+QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *c) {
+  return qfs_peers_in(c, PEER_TRUSTED);
+}
 
 static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
   out->state = state_of(c, peer);
@@ -51,12 +54,14 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->answer_us = (guint64)peer->rpc_us;
   out->read_us = (guint64)qfs_read_estimate(peer, c->env->now_us(c->env));
   out->replica = peer->stats;
-  out->is_full = qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));
-  out->is_nearly_full =
-      qfs_node_stats_are_nearly_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
+  out->is_full =
+      qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));
+  out->is_nearly_full = qfs_node_stats_are_nearly_full(
+      &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
   gboolean mute = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
   out->reason = g_strdup(mute ? silence(peer) : peer->reason);
-  out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine); /* who looked into it deletes it */
+  /* who looked into it deletes it */
+  out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
   out->left_s = -1;
   if (peer->state == PEER_JOINING)
     qfs_catchup_status(c, peer, out);
@@ -68,16 +73,21 @@ guint qfs_coordinator_nodes(const QfsCoordinator *c) {
   return c->view_known ? qfs_view_nodes(c) : c->config.nodes;
 }
 
-gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) { return !c->serving || c->recovery != NULL; }
+gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
+  return !c->serving || c->recovery != NULL;
+}
 
 guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
   if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
     return 0;
-  const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15); /* odd: different epochs, different products */
+  /* odd: different epochs, different products */
+  const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
   return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
 }
 
-guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) { return c->scrub_state.runs; }
+guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
+  return c->scrub_state.runs;
+}
 
 static void tell_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
   g_autoptr(GPtrArray) files = qfs_repairs_lost_files(c);
@@ -101,7 +111,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->resize_progress = out->resizing ? qfs_resize_progress(c) : 0;
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
-  out->quorum = (c->serving && c->quorum && qfs_view_has_majority(c, answer)) || qfs_waits_for_outsiders(c);
+  out->quorum =
+      (c->serving && c->quorum && qfs_view_has_majority(c, answer)) || qfs_waits_for_outsiders(c);
   out->recovering = qfs_coordinator_is_recovering(c);
   out->waited_for = qfs_coordinator_waits_for(c);
   out->waits_for = qfs_waits_for_text(c);
@@ -111,7 +122,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->unsettled = c->settle.n_issued - MIN(c->settle.n_settled, c->settle.n_issued);
   if (out->unsettled == 0 && c->settle.n_issued > 0 && !qfs_is_at_rest(c) && qfs_may_rest(c))
     out->unsettled = 1; /* the last one, until the nodes know that it is */
-  out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again || c->chunk_gc.forced;
+  out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
+                              c->tombstone_gc.again || c->chunk_gc.forced;
   out->chunk_gc_last_removed = c->chunk_gc.last_removed;
   out->chunk_gc_runs = c->chunk_gc.runs;
   out->tombstone_gc_waits_for = qfs_tombstone_gc_reason(c);

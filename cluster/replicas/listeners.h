@@ -24,13 +24,15 @@ typedef struct {
 
   QfsPeerListeners node_lost; /* it does not count any more, and may return with less than it had */
   QfsListeners node_evicted;
-  QfsListeners losses_accepted; /* other nodes have taken over what is left of lost keys */
-  QfsListeners settled;         /* a round of settling has ended well */
-  QfsListeners chunks_orphaned; /* there may be chunks that no record will name */
+  QfsListeners losses_accepted;  /* other nodes have taken over what is left of lost keys */
+  QfsListeners settled;          /* a round of settling has ended well */
+  QfsListeners chunks_orphaned;  /* there may be chunks that no record will name */
   QfsListeners chunks_uncertain; /* chunks of unknown writes may come to light */
 
-  /* A read met a row that does not match its checksum. `needed`: the node can't go on without it. */
-  void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed, const char *reason);
+  /* A read met a row that does not match its checksum. `needed`: the node can't go on without
+   * it. */
+  void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
+                                     gboolean needed, const char *reason);
   void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row);
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
@@ -40,10 +42,10 @@ typedef struct {
 extern const QfsListenerTable qfs_listeners;
 
 /* Calls each listener of `event` with these arguments. */
-#define QFS_ANNOUNCE(event, ...) \
-  do { \
-    for (guint listener = 0; qfs_listeners.event[listener] != NULL; listener++) \
-      qfs_listeners.event[listener](__VA_ARGS__); \
+#define QFS_ANNOUNCE(event, ...)                                                                   \
+  do {                                                                                             \
+    for (guint listener = 0; qfs_listeners.event[listener] != NULL; listener++)                    \
+      qfs_listeners.event[listener](__VA_ARGS__);                                                  \
   } while (0)
 
 G_END_DECLS

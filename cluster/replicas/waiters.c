@@ -15,10 +15,13 @@ void qfs_waiters_add(GQueue *waiters, QfsResume resume, gpointer data) {
 void qfs_waiters_resume(QfsCoordinator *c, GQueue *waiters) {
   GQueue batch = *waiters;
   g_queue_init(waiters);
-  for (Waiter *waiter = g_queue_pop_head(&batch); waiter != NULL; waiter = g_queue_pop_head(&batch)) {
+  for (Waiter *waiter = g_queue_pop_head(&batch); waiter != NULL;
+       waiter = g_queue_pop_head(&batch)) {
     waiter->resume(c, waiter->data);
     g_free(waiter);
   }
 }
 
-void qfs_waiters_clear(GQueue *waiters) { g_queue_clear_full(waiters, g_free); }
+void qfs_waiters_clear(GQueue *waiters) {
+  g_queue_clear_full(waiters, g_free);
+}

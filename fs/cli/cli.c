@@ -1,8 +1,8 @@
 #include "fs/cli/cli.h"
 
 #include "fs/mount/mountpoint.h"
-#include "fs/util/printable.h"
 #include "fs/mount/remount.h"
+#include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
 #include "storage/files/dying.h"
@@ -54,7 +54,8 @@ static const GOptionEntry *find_short(const GOptionEntry *entries, char name) {
 /* The letter of a short option in `word` that takes a value; NULL: there is none. */
 static const char *find_taker(const GOptionEntry *entries, const char *word) {
   const GOptionEntry *entry = NULL;
-  for (const char *at = word[0] == '-' ? word + 1 : ""; (entry = find_short(entries, *at)) != NULL; at++)
+  for (const char *at = word[0] == '-' ? word + 1 : ""; (entry = find_short(entries, *at)) != NULL;
+       at++)
     if (entry->arg != G_OPTION_ARG_NONE)
       return at;
   return NULL;
@@ -67,7 +68,8 @@ static gboolean is_long_taker(const GOptionEntry *entries, const char *word) {
   return FALSE;
 }
 
-/* "-n1" becomes "-n" "1", which is all that GLib understands. `is_posix`: options end before the first argument. */
+/* "-n1" becomes "-n" "1", which is all that GLib understands. `is_posix`: options end before the
+ * first argument. */
 static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolean is_posix) {
   GPtrArray *words = g_ptr_array_new_with_free_func(g_free);
   gboolean is_value = TRUE, is_over = FALSE; /* the command's name is no option */
@@ -75,10 +77,12 @@ static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolea
     const char *taker = is_value || is_over ? NULL : find_taker(entries, *word);
     const gboolean is_split = taker != NULL && taker[1] != '\0';
     is_over = is_over || (!is_value && (strcmp(*word, "--") == 0 || (is_posix && **word != '-')));
-    g_ptr_array_add(words, is_split ? g_strndup(*word, (gsize)(taker + 1 - *word)) : g_strdup(*word));
+    g_ptr_array_add(words,
+                    is_split ? g_strndup(*word, (gsize)(taker + 1 - *word)) : g_strdup(*word));
     if (is_split)
       g_ptr_array_add(words, g_strdup(taker + 1));
-    is_value = !is_over && !is_split && !is_value && (taker != NULL || is_long_taker(entries, *word));
+    is_value =
+        !is_over && !is_split && !is_value && (taker != NULL || is_long_taker(entries, *word));
   }
   g_ptr_array_add(words, NULL);
   return words;
@@ -114,7 +118,8 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   *out_status = CLI_USAGE;
   cli_errors_as_json(asks_for_json(entries, argv));
   if (!g_option_context_parse(context, &argc, &left_argv, &error)) {
-    const gboolean is_value = usage->takes_value && g_error_matches(error, G_OPTION_ERROR, G_OPTION_ERROR_UNKNOWN_OPTION);
+    const gboolean is_value =
+        usage->takes_value && g_error_matches(error, G_OPTION_ERROR, G_OPTION_ERROR_UNKNOWN_OPTION);
     cli_fail(CLI_CODE_USAGE, "%s: %s%s; see '%s --help'", command, error->message,
              is_value ? " (a value that begins with '-' goes after '--')" : "", program);
     return NULL;
@@ -130,12 +135,13 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   int count = (int)count_arguments(arguments);
   if (count < usage->min) {
     g_auto(GStrv) names = g_strsplit(usage->arguments, " ", -1);
-    cli_fail(CLI_CODE_USAGE, "%s: an argument is missing: %s; see '%s --help'", command, names[count], program);
+    cli_fail(CLI_CODE_USAGE, "%s: an argument is missing: %s; see '%s --help'", command,
+             names[count], program);
     return NULL;
   }
   if (count > usage->max) {
-    cli_fail(CLI_CODE_USAGE, "%s: too many arguments%s; see '%s --help'", command, usage->too_many != NULL ? usage->too_many : "",
-             program);
+    cli_fail(CLI_CODE_USAGE, "%s: too many arguments%s; see '%s --help'", command,
+             usage->too_many != NULL ? usage->too_many : "", program);
     return NULL;
   }
   /* The first argument is always a path; an empty one would mean the working directory. */
@@ -156,7 +162,8 @@ gboolean cli_print(const char *text) {
 }
 
 int cli_print_version(void) {
-  g_autofree char *text = g_strdup_printf("quorumfs " QFS_VERSION "\nstore schema %u\n", qfs_sqlite_replica_schema());
+  g_autofree char *text =
+      g_strdup_printf("quorumfs " QFS_VERSION "\nstore schema %u\n", qfs_sqlite_replica_schema());
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }
 
@@ -187,20 +194,23 @@ static QfsMount *find_dead_mount(const char *absolute) {
 /* The kernel keeps everybody else out of a mount without allow_other, even root. */
 static void tell_kept_out(const char *path, const char *absolute) {
   g_autoptr(QfsMount) mount = cli_mount_of(absolute);
-  const struct passwd *user = mount != NULL && mount->uid != geteuid() ? getpwuid(mount->uid) : NULL;
+  const struct passwd *user =
+      mount != NULL && mount->uid != geteuid() ? getpwuid(mount->uid) : NULL;
   if (user == NULL || access(mount->path, F_OK) == 0) {
     cli_fail(CLI_CODE_DENIED, "%s: %s", path, g_strerror(EACCES));
     return;
   }
   g_autofree char *word = qfs_shell_word(absolute);
-  g_autofree char *command = g_strdup_printf("; ask as that user: 'sudo -u %s %s %s'", user->pw_name, g_get_prgname(), word);
-  cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other%s)", path, g_strerror(EACCES), user->pw_name,
-           geteuid() == 0 ? command : "");
+  g_autofree char *command = g_strdup_printf("; ask as that user: 'sudo -u %s %s %s'",
+                                             user->pw_name, g_get_prgname(), word);
+  cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other%s)", path,
+           g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
 }
 
 static void tell_not_found(const char *path, const char *absolute) {
   g_autoptr(QfsMount) dead = find_dead_mount(absolute);
-  if (dead == NULL && access(absolute, F_OK) != 0 && errno == EACCES) { /* not even root, without allow_other */
+  /* not even root, without allow_other */
+  if (dead == NULL && access(absolute, F_OK) != 0 && errno == EACCES) {
     tell_kept_out(path, absolute);
     return;
   }
@@ -212,7 +222,8 @@ static void tell_not_found(const char *path, const char *absolute) {
   g_autofree char *point = qfs_shell_word(dead->path);
   g_autofree char *command = qfs_remount_command(dead);
   cli_fail(CLI_CODE_NOT_MOUNTED,
-           "%s: the daemon of the mount %s is gone; mount again with '%s', or unmount with '%s umount %s'",
+           "%s: the daemon of the mount %s is gone; mount again with '%s', or unmount with '%s "
+           "umount %s'",
            path, dead->path, command, program, point);
 }
 
@@ -246,7 +257,8 @@ gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, c
     root = parent;
   }
   if (!or_itself && is_hidden(root, absolute + strlen(root))) {
-    cli_fail(CLI_CODE_NOT_MOUNTED, "%s: lies on another filesystem, which is mounted inside the store %s", path, root);
+    cli_fail(CLI_CODE_NOT_MOUNTED,
+             "%s: lies on another filesystem, which is mounted inside the store %s", path, root);
     return FALSE;
   }
   if (out_key != NULL) {
@@ -310,7 +322,8 @@ gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store) {
   if (object == NULL)
     return FALSE;
   const guint64 own = qfs_pid_namespace();
-  const guint64 its = (guint64)json_object_get_int_member_with_default(object, "pid_namespace", (gint64)own);
+  const guint64 its =
+      (guint64)json_object_get_int_member_with_default(object, "pid_namespace", (gint64)own);
   if (out_pid != NULL)
     *out_pid = its == own ? (int)json_object_get_int_member_with_default(object, "pid", 0) : 0;
   if (out_store != NULL)

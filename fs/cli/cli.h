@@ -51,8 +51,8 @@ typedef enum {
 } CliCode;
 CliCode cli_code(int error); /* of an errno */
 
-/* Errors go to standard error, as one line: "quorumfs: " and the message, control characters replaced; or, once
- * cli_parse has seen --json, an object with "code" and "message". */
+/* Errors go to standard error, as one line: "quorumfs: " and the message, control characters
+ * replaced; or, once cli_parse has seen --json, an object with "code" and "message". */
 void cli_fail(CliCode code, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* "timestamp": the stored one, "0" if there is no such key. */
 void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PRINTF(2, 3);
@@ -83,38 +83,45 @@ int cli_print_version(void); /* exit status */
 
 /* The mount that `path` (made absolute, "." and ".." taken lexically) lies in, found by walking up
  * from its parent, or from itself with `or_itself`, until there is a .quorumfs control directory.
- * `out_key` (may be NULL): the path relative to it. FALSE: an error was printed; also, without `or_itself`, where another file
- * system is mounted over the path. */
+ * `out_key` (may be NULL): the path relative to it. FALSE: an error was printed; also, without
+ * `or_itself`, where another file system is mounted over the path. */
 gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key);
 
-/* TRUE: `path` is no key, but the store's own, and an error was printed. `key`: from cli_find_mount. */
+/* TRUE: `path` is no key, but the store's own, and an error was printed. `key`: from
+ * cli_find_mount. */
 gboolean cli_is_reserved(const char *path, const char *key);
 
-typedef enum { CLI_ANSWERS, CLI_REFUSES /* stat(2) fails there */, CLI_SILENT /* for 2.5 s */ } CliAnswer;
+typedef enum {
+  CLI_ANSWERS,
+  CLI_REFUSES /* stat(2) fails there */,
+  CLI_SILENT /* for 2.5 s */
+} CliAnswer;
 /* What the file system at `path` does when asked. Never waits longer, whatever its daemon does. */
 CliAnswer cli_ask(const char *path);
 /* The mount that `path` lies in by its text alone; NULL: none does. Asks no daemon. */
 QfsMount *cli_mount_of(const char *path);
 /* By a signal, as of job control or a debugger. */
 gboolean cli_process_is_stopped(int pid);
-/* TRUE: the daemon that serves `path` is stopped, for 2.5 s already, and an error was printed. Asks nothing of the daemon: who is
- * only slow may be waited for. */
+/* TRUE: the daemon that serves `path` is stopped, for 2.5 s already, and an error was printed. Asks
+ * nothing of the daemon: who is only slow may be waited for. */
 gboolean cli_is_stopped(const char *path);
-/* FALSE: the daemon that serves `path` is silent, and an error was printed that names its process and how to end it. */
+/* FALSE: the daemon that serves `path` is silent, and an error was printed that names its process
+ * and how to end it. */
 gboolean cli_answers(const char *command, const char *path);
 
 /* The text of ROOT/.quorumfs/NAME; NULL and *error. */
 char *cli_read_control(const char *root, const char *name, GError **error);
-/* From status.json of the mount at `root`: the daemon's process (0: in another PID namespace) and the store's directory (newly
- * allocated). FALSE: it can't be had. Either may be NULL. */
+/* From status.json of the mount at `root`: the daemon's process (0: in another PID namespace) and
+ * the store's directory (newly allocated). FALSE: it can't be had. Either may be NULL. */
 gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store);
 
-/* Prints one line, and how to go over to this program, if the daemon of the mount `root` runs an older version or another build
- * of this one. */
+/* Prints one line, and how to go over to this program, if the daemon of the mount `root` runs an
+ * older version or another build of this one. */
 void cli_tell_older(const char *root);
 
-/* Without a path: the mount at $QUORUMFS, else the one that the working directory is in, else the only one that the caller
- * made, dead or not (root: that anybody did); newly allocated. NULL: an error was printed. */
+/* Without a path: the mount at $QUORUMFS, else the one that the working directory is in, else the
+ * only one that the caller made, dead or not (root: that anybody did); newly allocated. NULL: an
+ * error was printed. */
 char *cli_choose_mount(const char *command);
 /* Writes `text` and a line end to ROOT/.quorumfs/NAME; 0 or an errno. */
 int cli_write_control(const char *root, const char *name, const char *text);
@@ -127,7 +134,8 @@ typedef struct CliRun CliRun;
 struct CliRun {
   const char *command;
   const char *running, *waits_for, *percent; /* members of status.json; percent may be NULL */
-  int (*over)(const CliRun *run, JsonObject *status, gpointer data); /* prints the result; exit status */
+  /* prints the result; exit status */
+  int (*over)(const CliRun *run, JsonObject *status, gpointer data);
 };
 /* Asks for it and waits until it is over, or can't go on now; exit status. */
 int cli_run(const char *path, const CliRun *run, gpointer data);
@@ -142,8 +150,8 @@ typedef struct {
   const char *timestamp;    /* NULL: the store's clock */
   const char *if_timestamp; /* only if that is stored; NULL: whatever is */
   gboolean deletes;
-  const char *value;        /* of a put; NULL: all of standard input */
-  gboolean json, quiet;     /* how the outcome is printed */
+  const char *value;    /* of a put; NULL: all of standard input */
+  gboolean json, quiet; /* how the outcome is printed */
 } CliChange;
 /* One put or delete through the daemon that serves the path. Exit status. */
 int cli_rpc(const CliChange *change);

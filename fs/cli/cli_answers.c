@@ -1,7 +1,8 @@
-/* cli_answers.c - does the daemon of a mount answer? Asked before a command that is there to help touches the mount.
+/* cli_answers.c - does the daemon of a mount answer? Asked before a command that is there to help
+ * touches the mount.
  *
- * A call that a daemon has taken and does not answer cannot be interrupted, not even by kill -9. So a child makes the
- * call, and the command itself goes on when the child is late.
+ * A call that a daemon has taken and does not answer cannot be interrupted, not even by kill -9. So
+ * a child makes the call, and the command itself goes on when the child is late.
  */
 #include "fs/cli/cli.h"
 #include "fs/mount/mountpoint.h"
@@ -26,8 +27,8 @@ QfsMount *cli_mount_of(const char *path) {
   for (guint i = 0; i < mounts->len; i++) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     const gsize len = strlen(mount->path);
-    if (strncmp(absolute, mount->path, len) == 0 && (absolute[len] == '/' || absolute[len] == '\0') &&
-        (best == NULL || len >= strlen(best)))
+    if (strncmp(absolute, mount->path, len) == 0 &&
+        (absolute[len] == '/' || absolute[len] == '\0') && (best == NULL || len >= strlen(best)))
       best = mount->path;
   }
   return best != NULL ? qfs_mounts_find(best) : NULL;
@@ -51,8 +52,10 @@ gboolean cli_process_is_stopped(int pid) {
 }
 
 static void tell_stopped(const char *where, int pid) {
-  cli_fail(CLI_CODE_NO_ANSWER, "%s: its daemon, process %d, is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it", where,
-           pid, pid, pid);
+  cli_fail(
+      CLI_CODE_NO_ANSWER,
+      "%s: its daemon, process %d, is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
+      where, pid, pid, pid);
 }
 
 static void tell(const char *command, const char *path) {
@@ -65,8 +68,10 @@ static void tell(const char *command, const char *path) {
     tell_stopped(where, pid);
   else
     cli_fail(CLI_CODE_NO_ANSWER,
-             "%s: its daemon, process %d, does not answer; 'kill -9 %d' ends it, and the next mount has all that was "
-             "acknowledged", where, pid, pid);
+             "%s: its daemon, process %d, does not answer; 'kill -9 %d' ends it, and the next "
+             "mount has all that was "
+             "acknowledged",
+             where, pid, pid);
 }
 
 CliAnswer cli_ask(const char *path) {
@@ -81,7 +86,8 @@ CliAnswer cli_ask(const char *path) {
   const int pidfd = (int)syscall(SYS_pidfd_open, child, 0);
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   gboolean is_late = pidfd >= 0;
-  for (int looks = ANSWER_MS / LOOK_MS; is_late && looks > 0; looks--) /* where the machine stands still, that is one look */
+  /* where the machine stands still, that is one look */
+  for (int looks = ANSWER_MS / LOOK_MS; is_late && looks > 0; looks--)
     is_late = poll(&poll_fd, 1, LOOK_MS) == 0;
   if (pidfd >= 0)
     close(pidfd);

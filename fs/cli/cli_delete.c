@@ -20,8 +20,10 @@ int cli_delete(int argc, char **argv) {
           "remembered.\n"
           "Prints 'applied', or 'superseded by T' when a version of the newer timestamp T is "
           "stored.\n"
-          "With --if-timestamp it deletes only the version that you know: 'get --json PATH' tells its timestamp.\n"
-          "Exit status: 0 a majority acknowledged, 1 not, 2 wrong usage, 3 the stored timestamp is another one.",
+          "With --if-timestamp it deletes only the version that you know: 'get --json PATH' tells "
+          "its timestamp.\n"
+          "Exit status: 0 a majority acknowledged, 1 not, 2 wrong usage, 3 the stored timestamp is "
+          "another one.",
       .min = 1,
       .max = 1,
   };
@@ -29,7 +31,11 @@ int cli_delete(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  const CliChange change = {
-      .path = arguments[0], .timestamp = timestamp, .if_timestamp = if_timestamp, .deletes = TRUE, .json = json, .quiet = quiet};
+  const CliChange change = {.path = arguments[0],
+                            .timestamp = timestamp,
+                            .if_timestamp = if_timestamp,
+                            .deletes = TRUE,
+                            .json = json,
+                            .quiet = quiet};
   return cli_rpc(&change);
 }

@@ -28,7 +28,9 @@ static const char *const words[] = {
 
 static gboolean as_json;
 
-void cli_errors_as_json(gboolean json) { as_json = json; }
+void cli_errors_as_json(gboolean json) {
+  as_json = json;
+}
 
 CliCode cli_code(int error) {
   switch (error) {

@@ -1,17 +1,21 @@
-/* cli_gc.c - quorumfs gc: forgets what was deleted and gives back the space that no value uses, now. */
+/* cli_gc.c - quorumfs gc: forgets what was deleted and gives back the space that no value uses,
+ * now. */
 #include "fs/cli/cli.h"
 
 static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
-  const gint64 chunks = cli_number(status, "gc_last_chunks"), collected = cli_number(status, "gc_last_collected");
+  const gint64 chunks = cli_number(status, "gc_last_chunks"),
+               collected = cli_number(status, "gc_last_collected");
   const gboolean *json = data;
   if (*json) {
-    g_autofree char *object = g_strdup_printf(
-        "{\"command\": \"gc\", \"collected\": %" G_GINT64_FORMAT ", \"reclaimed_chunks\": %" G_GINT64_FORMAT "}\n",
-        collected, chunks);
+    g_autofree char *object =
+        g_strdup_printf("{\"command\": \"gc\", \"collected\": %" G_GINT64_FORMAT
+                        ", \"reclaimed_chunks\": %" G_GINT64_FORMAT "}\n",
+                        collected, chunks);
     return cli_print(object) ? CLI_OK : CLI_FAILED;
   }
   g_autofree char *line = g_strdup_printf("%" G_GINT64_FORMAT " deletes forgotten\n", collected);
-  g_autofree char *more = g_strdup_printf("%" G_GINT64_FORMAT " unused chunks of long values removed\n", chunks);
+  g_autofree char *more =
+      g_strdup_printf("%" G_GINT64_FORMAT " unused chunks of long values removed\n", chunks);
   return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
 }
 

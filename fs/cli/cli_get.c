@@ -43,14 +43,18 @@ static int failed(const char *path, int error) {
 
 /* Opens what has a value; -1: errno. */
 static int open_value(const char *path, int flags) {
-  const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a fifo has no value to wait for */
+  /* a fifo has no value to wait for */
+  const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   struct stat st;
   if (fd < 0) {
     if (errno == EINVAL && stat(path, &st) == 0) /* O_DIRECT, of a directory */
       errno = S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
     return -1;
   }
-  int error = fstat(fd, &st) != 0 ? errno : S_ISREG(st.st_mode) ? 0 : S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
+  int error = fstat(fd, &st) != 0   ? errno
+              : S_ISREG(st.st_mode) ? 0
+              : S_ISDIR(st.st_mode) ? EISDIR
+                                    : EINVAL;
   if (error == 0)
     return fd;
   close(fd);
@@ -132,28 +136,31 @@ static int print_version(const char *path) {
     return failed(path, error == EAGAIN ? EBUSY : error);
   const char *bytes = (const char *)value->data;
   g_autoptr(GString) line = g_string_new("{");
-  if (value->len == 0 || g_utf8_validate_len(bytes, value->len, NULL)) { /* false where there is a NUL */
+  /* false where there is a NUL */
+  if (value->len == 0 || g_utf8_validate_len(bytes, value->len, NULL)) {
     g_string_append(line, "\"value\": ");
     cli_json_append(line, bytes, value->len);
   } else {
     g_autofree char *base64 = g_base64_encode(value->data, value->len);
     g_string_append_printf(line, "\"value_base64\": \"%s\"", base64);
   }
-  g_string_append_printf(line, ", \"timestamp\": \"%" G_GUINT64_FORMAT "\", \"version\": \"%s\"}\n", version.timestamp,
-                         version.version);
+  g_string_append_printf(line, ", \"timestamp\": \"%" G_GUINT64_FORMAT "\", \"version\": \"%s\"}\n",
+                         version.timestamp, version.version);
   return cli_print(line->str) ? CLI_OK : GET_ERROR;
 }
 
 int cli_get(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print value, timestamp and version as JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json,
+       "print value, timestamp and version as JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH",
       .summary = "Prints the value of the key PATH, a path in the mount, byte for byte.\n"
-                 "With --json: an object with the members value, timestamp and version, all of one version; a value\n"
+                 "With --json: an object with the members value, timestamp and version, all of one "
+                 "version; a value\n"
                  "that is not UTF-8, or has a NUL, is in value_base64 instead.\n"
                  "Exit status: 0 with the value, 1 when there is none, 2 on an error.",
       .min = 1,

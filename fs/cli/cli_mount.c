@@ -2,12 +2,12 @@
  * serve. */
 #include "fs/cli/cli.h"
 #include "fs/mount/daemon.h"
-#include "fs/util/log.h"
-#include "fs/mount/mountpoint.h"
-#include "fs/mount/remount.h"
 #include "fs/mount/mount_guard.h"
+#include "fs/mount/mountpoint.h"
 #include "fs/mount/options.h"
+#include "fs/mount/remount.h"
 #include "fs/serve.h"
+#include "fs/util/log.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -19,22 +19,28 @@ static const char description[] =
     "Mount options (-o, separated by commas; '\\,' is a comma in a value; the last one counts):\n"
     "  store=DIR             the store's directory (default: $XDG_DATA_HOME/quorumfs/default,\n"
     "                        or ~/.local/share/quorumfs/default)\n"
-    "  existing              fail if there is no store, as where its disk is not mounted: for scripts\n"
+    "  existing              fail if there is no store, as where its disk is not mounted: for "
+    "scripts\n"
     "  nodes=N               nodes, 1 to 64 (default: 5; an existing store knows its own)\n"
-    "  replicas=K            replicas of each key, 1 to N (default: (N+1)/2); an existing store takes\n"
+    "  replicas=K            replicas of each key, 1 to N (default: (N+1)/2); an existing store "
+    "takes\n"
     "                        other numbers, too, and moves its data in the background\n"
     "  node1=DIR, node2=DIR, ...\n"
     "                        a node's own directory, such as one on another disk; a node that was\n"
     "                        elsewhere is moved there\n"
     "  sync                  a write is on stable storage before it is acknowledged\n"
-    "  timeout=MS            deadline of operations that need nodes which are away, 100 to 600000 (default: 2000)\n"
+    "  timeout=MS            deadline of operations that need nodes which are away, 100 to 600000 "
+    "(default: 2000)\n"
     "  tombstone_grace=SECONDS\n"
     "                        how long deletes are remembered at least (default: 86400)\n"
     "  scrub_period=SECONDS  how often everything is read and compared (default: 86400; 0: never)\n"
-    "  size=SIZE             what all values may take, one copy of each, such as 10G (default: 0, any)\n"
+    "  size=SIZE             what all values may take, one copy of each, such as 10G (default: 0, "
+    "any)\n"
     "  cached_names=N        files that the kernel may keep known at once (default: 131072)\n"
-    "  log=FILE              messages are appended to FILE, with their times, not sent to the system log\n"
-    "  metrics=PORT          the metrics are served at http://127.0.0.1:PORT/metrics, for Prometheus; 0: any\n"
+    "  log=FILE              messages are appended to FILE, with their times, not sent to the "
+    "system log\n"
+    "  metrics=PORT          the metrics are served at http://127.0.0.1:PORT/metrics, for "
+    "Prometheus; 0: any\n"
     "                        free port, which 'quorumfs status' tells; ADDRESS:PORT: there\n"
     "  ephemeral             a store in a temporary directory, deleted at unmount\n"
     "  faults                allow fault injection\n"
@@ -42,7 +48,8 @@ static const char description[] =
     "  allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...\n"
     "                        as for every FUSE filesystem\n"
     "\n"
-    "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused: wrong usage, or the store or the mountpoint\n"
+    "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused: wrong usage, or the store or the "
+    "mountpoint\n"
     "is in use; then nothing was changed.";
 
 typedef struct {
@@ -111,38 +118,45 @@ static gboolean has_replica(const char *node_dir) {
   return path != NULL && access(path, F_OK) == 0;
 }
 
-/* May `name` lie in the directory of a store that is still to be made? What a loss of power cut short had a name for the time being. */
+/* May `name` lie in the directory of a store that is still to be made? What a loss of power cut
+ * short had a name for the time being. */
 static gboolean may_be_there(const QfsOptions *options, const char *name) {
   static const char *const known[] = {"lost+found", "lock", "options", NULL};
   g_autofree char *path = g_build_filename(options->engine.store, name, NULL);
-  gboolean may = g_strv_contains(known, name) || g_regex_match_simple("^(node-[0-9]+|(store\\.conf|options)\\.\\w{6})$", name, 0, 0) ||
-                 (options->log != NULL && inside(options->log, path));
+  gboolean may =
+      g_strv_contains(known, name) ||
+      g_regex_match_simple("^(node-[0-9]+|(store\\.conf|options)\\.\\w{6})$", name, 0, 0) ||
+      (options->log != NULL && inside(options->log, path));
   for (guint i = 0; i < options->engine.nodes; i++)
-    may = may || (options->engine.node_dirs[i] != NULL && inside(options->engine.node_dirs[i], path));
+    may =
+        may || (options->engine.node_dirs[i] != NULL && inside(options->engine.node_dirs[i], path));
   return may;
 }
 
-/* Tells whether the store is still to be made: then nobody else's files may be in its directory. A store that lost its
- * store.conf is known by its replicas. */
+/* Tells whether the store is still to be made: then nobody else's files may be in its directory. A
+ * store that lost its store.conf is known by its replicas. */
 static gboolean check_new(QfsOptions *options) {
   const char *store = options->engine.store;
   g_autofree char *conf = g_build_filename(store, "store.conf", NULL);
   struct stat st;
   gboolean is_there = lstat(conf, &st) == 0;
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
-    g_autofree char *name = g_strdup_printf("node-%u", i + 1), *dir = g_build_filename(store, name, NULL);
+    g_autofree char *name = g_strdup_printf("node-%u", i + 1),
+                    *dir = g_build_filename(store, name, NULL);
     is_there = is_there || has_replica(dir) || has_replica(options->engine.node_dirs[i]);
   }
   options->is_new = !is_there;
   if (options->is_new && options->existing) {
-    cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted?", store);
+    cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted?",
+              store);
     return FALSE;
   }
   g_autoptr(GDir) dir = is_there ? NULL : g_dir_open(store, 0, NULL);
   for (const char *name; dir != NULL && (name = g_dir_read_name(dir)) != NULL;) {
     if (may_be_there(options, name))
       continue;
-    cli_error("store %s: there is no store, but other files, such as '%s'; name the store's directory, or a new one",
+    cli_error("store %s: there is no store, but other files, such as '%s'; name the store's "
+              "directory, or a new one",
               store, name);
     return FALSE;
   }
@@ -202,7 +216,8 @@ static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
   }
   for (guint i = 0; i < options->fuse->len; i++) {
     const char *option = g_ptr_array_index(options->fuse, i);
-    if (g_regex_match_simple("^(fs|def|root)?context=", option, 0, 0) && access("/sys/fs/selinux/enforce", F_OK) != 0) {
+    if (g_regex_match_simple("^(fs|def|root)?context=", option, 0, 0) &&
+        access("/sys/fs/selinux/enforce", F_OK) != 0) {
       cli_error("option %s: SELinux is not in use here", option);
       return FALSE;
     }
@@ -248,8 +263,8 @@ static gboolean has_other_options(char **lists) {
     g_auto(GStrv) pieces = g_strsplit(*list, ",", -1);
     for (guint i = 0; pieces[i] != NULL; i++)
       if ((i == 0 || !is_continued(pieces[i - 1])) && *pieces[i] != '\0' &&
-          strcmp(pieces[i], "existing") != 0 && !g_str_has_prefix(pieces[i], "store=") && !g_str_has_prefix(pieces[i], "nodes=") &&
-          !g_str_has_prefix(pieces[i], "replicas="))
+          strcmp(pieces[i], "existing") != 0 && !g_str_has_prefix(pieces[i], "store=") &&
+          !g_str_has_prefix(pieces[i], "nodes=") && !g_str_has_prefix(pieces[i], "replicas="))
         return TRUE;
   }
   return FALSE;
@@ -265,9 +280,11 @@ static gboolean wants_other_size(const QfsEngineConfig *engine) {
 static void note_other_size(QfsOptions *options) {
   const QfsEngineConfig *engine = &options->engine;
   guint nodes, replicas;
-  if (!options->is_new && wants_other_size(engine) && qfs_store_probe(engine->store, engine->node_dirs, &nodes, &replicas))
-    options->note = g_strdup_printf("moving its data from %u nodes, %u replicas to %u nodes, %u replicas\n", nodes, replicas,
-                                    engine->nodes, engine->replicas);
+  if (!options->is_new && wants_other_size(engine) &&
+      qfs_store_probe(engine->store, engine->node_dirs, &nodes, &replicas))
+    options->note =
+        g_strdup_printf("moving its data from %u nodes, %u replicas to %u nodes, %u replicas\n",
+                        nodes, replicas, engine->nodes, engine->replicas);
 }
 
 static int already_mounted(const Flags *flags, const QfsOptions *options,
@@ -280,7 +297,8 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
     if (!flags->quiet && !cli_print(line))
       return CLI_FAILED;
     if (!flags->quiet && (has_other_options(flags->lists) || wants_other_size(&options->engine)))
-      cli_error("already mounted, so these options are not used: unmount first, then mount with them");
+      cli_error(
+          "already mounted, so these options are not used: unmount first, then mount with them");
     cli_tell_older(point->path);
     return CLI_OK;
   }
@@ -288,26 +306,32 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
   return CLI_USAGE;
 }
 
-/* Where a killed daemon's mount is, and no store is named, that mount's store is meant: the default one would look like lost
- * data. Without any option it is mounted as it was. FALSE: it is not known, or not there, or another user's. */
-static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean has_options, GError **error) {
+/* Where a killed daemon's mount is, and no store is named, that mount's store is meant: the default
+ * one would look like lost data. Without any option it is mounted as it was. FALSE: it is not
+ * known, or not there, or another user's. */
+static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean has_options,
+                                 GError **error) {
   guint nodes, replicas;
   g_autofree char *real = qfs_mountpoint_resolve(path);
   g_autoptr(QfsMount) mount = qfs_mounts_find(real);
-  if (options->ephemeral || options->engine.store != NULL || !qfs_mount_is_ours(mount) || !qfs_mountpoint_is_dead(real))
+  if (options->ephemeral || options->engine.store != NULL || !qfs_mount_is_ours(mount) ||
+      !qfs_mountpoint_is_dead(real))
     return TRUE;
   if (g_path_is_absolute(mount->source) && mount->uid == geteuid() &&
       qfs_store_probe(mount->source, NULL, &nodes, &replicas)) {
-    g_autofree char *as_before = has_options ? qfs_options_escape("store=", mount->source) : qfs_remount_options(mount);
+    g_autofree char *as_before =
+        has_options ? qfs_options_escape("store=", mount->source) : qfs_remount_options(mount);
     return qfs_options_add(options, as_before, error);
   }
   g_autofree char *command = qfs_remount_command(mount);
   g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_UNUSABLE,
-              "mountpoint %s: the daemon of the mount there is gone; name the store, as in '%s'", real, command);
+              "mountpoint %s: the daemon of the mount there is gone; name the store, as in '%s'",
+              real, command);
   return FALSE;
 }
 
-static gboolean parse_options(const Flags *flags, QfsOptions *options, const char *path, GError **error) {
+static gboolean parse_options(const Flags *flags, QfsOptions *options, const char *path,
+                              GError **error) {
   guint nodes, replicas;
   for (char **list = flags->lists; list != NULL && *list != NULL; list++)
     if (!qfs_options_add(options, *list, error))
@@ -316,7 +340,8 @@ static gboolean parse_options(const Flags *flags, QfsOptions *options, const cha
     return FALSE;
   if (!qfs_options_finish(options, error))
     return FALSE;
-  if (options->engine.store != NULL && qfs_store_probe(options->engine.store, options->engine.node_dirs, &nodes, &replicas))
+  if (options->engine.store != NULL &&
+      qfs_store_probe(options->engine.store, options->engine.node_dirs, &nodes, &replicas))
     qfs_options_adopt_store(options, nodes, replicas);
   return qfs_options_settle(options, error);
 }
@@ -360,7 +385,8 @@ int cli_mount(int argc, char **argv) {
       {"foreground", 'f', 0, G_OPTION_ARG_NONE, &flags.foreground,
        "stay in the foreground; messages go to standard error", NULL},
       {"create", 'c', 0, G_OPTION_ARG_NONE, &flags.create, "make a missing mountpoint", NULL},
-      {"remove", 0, 0, G_OPTION_ARG_NONE, &flags.remove, "remove at unmount the mountpoint that --create made", NULL},
+      {"remove", 0, 0, G_OPTION_ARG_NONE, &flags.remove,
+       "remove at unmount the mountpoint that --create made", NULL},
       {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,
        "succeed when this store is already mounted there", NULL},
       {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print nothing but errors", NULL},

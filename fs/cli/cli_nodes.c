@@ -45,14 +45,18 @@ static int print_nodes(const char *root, gboolean json) {
 /* Why a node does not open, as its state tells; NULL: it does not. */
 static char *read_failure(const char *root, const char *state_name) {
   g_autofree char *state = cli_read_control(root, state_name, NULL);
-  return state != NULL && g_str_has_prefix(state, "failed: ") ? g_strdup(g_strchomp(state) + strlen("failed: ")) : NULL;
+  return state != NULL && g_str_has_prefix(state, "failed: ")
+             ? g_strdup(g_strchomp(state) + strlen("failed: "))
+             : NULL;
 }
 
 /* With --json: what became of it. */
 static int print_state(const char *root, const char *name, guint64 number) {
   g_autofree char *state = cli_read_control(root, name, NULL);
-  g_autofree char *word = g_strndup(state != NULL ? state : "", state != NULL ? strcspn(state, ":% \n") : 0);
-  g_autofree char *line = g_strdup_printf("{\"node\": %" G_GUINT64_FORMAT ", \"state\": \"%s\"}\n", number, word);
+  g_autofree char *word =
+      g_strndup(state != NULL ? state : "", state != NULL ? strcspn(state, ":% \n") : 0);
+  g_autofree char *line =
+      g_strdup_printf("{\"node\": %" G_GUINT64_FORMAT ", \"state\": \"%s\"}\n", number, word);
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 
@@ -76,16 +80,21 @@ static int set_state(const char *root, const char *node, const char *state, gboo
   if (error == 0)
     return json ? print_state(root, name, number) : CLI_OK;
   /* Why it was refused is the daemon's latest warning. */
-  g_autofree char *fault = error == EBUSY || error == EINVAL ? cli_read_control(root, "last-error", NULL) : NULL;
-  const char *said = fault != NULL ? strstr(g_strchomp(fault), ": ") : NULL; /* after its time and level */
+  g_autofree char *fault =
+      error == EBUSY || error == EINVAL ? cli_read_control(root, "last-error", NULL) : NULL;
+  /* after its time and level */
+  const char *said = fault != NULL ? strstr(g_strchomp(fault), ": ") : NULL;
   if (said != NULL && g_str_has_prefix(said + 2, "node ")) {
     cli_fail(cli_code(error), "nodes: %s", said + 2);
     return CLI_FAILED;
   }
   g_autofree char *failure = error == EIO ? read_failure(root, name) : NULL;
-  const char *explanation = said != NULL ? said + 2 : failure != NULL ? failure : qfs_control_explain(error);
-  cli_fail(cli_code(error), "nodes: node %s: %s%s%s%s", node, g_strerror(error), explanation != NULL ? " (" : "",
-            explanation != NULL ? explanation : "", explanation != NULL ? ")" : "");
+  const char *explanation = said != NULL      ? said + 2
+                            : failure != NULL ? failure
+                                              : qfs_control_explain(error);
+  cli_fail(cli_code(error), "nodes: node %s: %s%s%s%s", node, g_strerror(error),
+           explanation != NULL ? " (" : "", explanation != NULL ? explanation : "",
+           explanation != NULL ? ")" : "");
   return CLI_FAILED;
 }
 
@@ -100,8 +109,10 @@ int cli_nodes(int argc, char **argv) {
       .summary =
           "Prints the nodes of the store that PATH lies in (default: the one that the working\n"
           "directory is in, else as for status), or opens or closes node N: 'down' settles\n"
-          "first, waits for nodes that are catching up where writes would be refused without N, and\n"
-          "is refused where too few nodes would stay; 'crash' closes it at once, whatever follows.\n"
+          "first, waits for nodes that are catching up where writes would be refused without N, "
+          "and\n"
+          "is refused where too few nodes would stay; 'crash' closes it at once, whatever "
+          "follows.\n"
           "'evict' gives up what only a closed or failed node N has, for good; 'up' then takes it\n"
           "back as an empty node that is rebuilt from the others.\n"
           "Exit status: 0 done, 1 not, 2 wrong usage.",

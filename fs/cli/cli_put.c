@@ -20,13 +20,15 @@ int cli_put(int argc, char **argv) {
       .summary = "Stores VALUE (with '-': all of standard input) as the value of the key PATH, a "
                  "path in the "
                  "mount.\n"
-                 "Missing parent directories are made, and symbolic links followed; modes are those of '>' and mkdir(1). The value is replaced in one step, whatever "
+                 "Missing parent directories are made, and symbolic links followed; modes are "
+                 "those of '>' and mkdir(1). The value is replaced in one step, whatever "
                  "its size.\n"
                  "Prints 'applied', or 'superseded by T' when a version of the newer timestamp T "
                  "is stored.\n"
                  "With --if-timestamp, compare-and-swap: fails when the stored timestamp differs\n"
                  "('getfattr -n user.quorumfs.timestamp PATH' tells it).\n"
-                 "Exit status: 0 a majority acknowledged, 1 not, 2 wrong usage, 3 the stored timestamp is another one.",
+                 "Exit status: 0 a majority acknowledged, 1 not, 2 wrong usage, 3 the stored "
+                 "timestamp is another one.",
       .min = 2,
       .max = 2,
       .takes_value = TRUE,

@@ -24,9 +24,11 @@ static int failed(const char *path, int error, const char *explanation) {
 
 /* Of the request itself, as the daemon takes it. */
 static int refused(const char *path, int error) {
-  return failed(path, error,
-                error == EPERM ? "timestamps so near the last one are for the user who mounted the store, and root"
-                               : qfs_control_explain(error));
+  return failed(
+      path, error,
+      error == EPERM
+          ? "timestamps so near the last one are for the user who mounted the store, and root"
+          : qfs_control_explain(error));
 }
 
 static gboolean write_all(int fd, const char *data, gsize len) {
@@ -60,14 +62,17 @@ static int copy_value(const char *path, int to) {
   }
 }
 
-/* The timestamp: of the version that is stored now. A string, as it may be above what JSON's numbers hold. */
+/* The timestamp: of the version that is stored now. A string, as it may be above what JSON's
+ * numbers hold. */
 static int print_outcome(const char *outcome, const char *timestamp, const CliChange *change) {
   if (change->quiet)
     return CLI_OK;
   gboolean superseded = strcmp(outcome, "superseded") == 0;
   g_autofree char *line =
-      change->json ? g_strdup_printf("{\"outcome\": \"%s\", \"timestamp\": \"%s\"}\n", outcome, timestamp)
-                   : g_strdup_printf("%s%s%s\n", outcome, superseded ? " by " : "", superseded ? timestamp : "");
+      change->json
+          ? g_strdup_printf("{\"outcome\": \"%s\", \"timestamp\": \"%s\"}\n", outcome, timestamp)
+          : g_strdup_printf("%s%s%s\n", outcome, superseded ? " by " : "",
+                            superseded ? timestamp : "");
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 
@@ -124,25 +129,29 @@ static int talk(const CliChange *change, int fd, const char *header) {
 }
 
 static char *make_header(const CliChange *change, const char *key) {
-  const char *timestamp = change->timestamp != NULL ? change->timestamp : "-", *if_timestamp = change->if_timestamp;
+  const char *timestamp = change->timestamp != NULL ? change->timestamp : "-",
+             *if_timestamp = change->if_timestamp;
   g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)key, strlen(key), "/");
   if (change->deletes)
-    return if_timestamp != NULL ? g_strdup_printf("delete-if %s %s %s\n", if_timestamp, timestamp, escaped)
-                                : g_strdup_printf("delete %s %s\n", timestamp, escaped);
+    return if_timestamp != NULL
+               ? g_strdup_printf("delete-if %s %s %s\n", if_timestamp, timestamp, escaped)
+               : g_strdup_printf("delete %s %s\n", timestamp, escaped);
   mode_t mask = umask(0);
   umask(mask);
-  return if_timestamp != NULL ? g_strdup_printf("put-if %s %s %o %s\n", if_timestamp, timestamp, mask, escaped)
-                              : g_strdup_printf("put %s %o %s\n", timestamp, mask, escaped);
+  return if_timestamp != NULL
+             ? g_strdup_printf("put-if %s %s %o %s\n", if_timestamp, timestamp, mask, escaped)
+             : g_strdup_printf("put %s %o %s\n", timestamp, mask, escaped);
 }
 
-/* Through the mount: so the directories above get what mkdir(1) gives them, and the kernel knows them (watchers.h). */
+/* Through the mount: so the directories above get what mkdir(1) gives them, and the kernel knows
+ * them (watchers.h). */
 static gboolean look_up_parents(const char *root, const char *key, gboolean makes) {
   g_autofree char *path = g_build_filename(root, key, NULL), *parent = g_path_get_dirname(path);
   return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;
 }
 
-/* The file that '>' would write to, or the name that rm(1) would remove: symbolic links on the way are followed, for a put also the
- * last one. Newly allocated, absolute. */
+/* The file that '>' would write to, or the name that rm(1) would remove: symbolic links on the way
+ * are followed, for a put also the last one. Newly allocated, absolute. */
 static char *follow_links(const CliChange *change) {
   char *path = g_canonicalize_filename(change->path, NULL);
   for (int i = 0; i < LINKS_MAX; i++) {
@@ -180,7 +189,8 @@ int cli_rpc(const CliChange *change) {
   }
   if (cli_is_reserved(path, key))
     return CLI_FAILED;
-  gboolean creates = !change->deletes && (change->if_timestamp == NULL || strtoull(change->if_timestamp, NULL, 10) == 0);
+  gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
+                                          strtoull(change->if_timestamp, NULL, 10) == 0);
   g_autofree char *rpc = g_build_filename(root, ".quorumfs", "rpc", NULL);
   int fd = open(rpc, O_RDWR | O_CLOEXEC);
   if (fd < 0)

@@ -1,4 +1,5 @@
-/* cli_run.c - runs in the background of a store that a command asks for and waits for: gc, scrub, repair. */
+/* cli_run.c - runs in the background of a store that a command asks for and waits for: gc, scrub,
+ * repair. */
 #include "fs/cli/cli.h"
 
 #include <unistd.h>
@@ -13,7 +14,8 @@ static void draw(const CliRun *run, JsonObject *status, gint64 began_us) {
   if (!isatty(STDERR_FILENO))
     return;
   if (run->percent == NULL) {
-    g_printerr("\r%s: at work for %d s", run->command, (int)((g_get_monotonic_time() - began_us) / G_USEC_PER_SEC));
+    g_printerr("\r%s: at work for %d s", run->command,
+               (int)((g_get_monotonic_time() - began_us) / G_USEC_PER_SEC));
     return;
   }
   const gint64 percent = cli_number(status, run->percent);
@@ -33,7 +35,8 @@ gint64 cli_number(JsonObject *status, const char *name) {
 }
 
 /* TRUE: it is over, one way or the other. */
-static gboolean look(const char *root, const CliRun *run, gint64 began_us, gint64 *since_us, gpointer data, int *out_status) {
+static gboolean look(const char *root, const CliRun *run, gint64 began_us, gint64 *since_us,
+                     gpointer data, int *out_status) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
   JsonObject *status = cli_read_status(root, parser, &error);
@@ -55,7 +58,8 @@ static gboolean look(const char *root, const CliRun *run, gint64 began_us, gint6
   if (now_us <= *since_us + PATIENCE_US)
     return FALSE;
   erase(run);
-  cli_fail(CLI_CODE_WAITS, "%s: waits for %s; it goes on by itself when that is over", run->command, waits_for);
+  cli_fail(CLI_CODE_WAITS, "%s: waits for %s; it goes on by itself when that is over", run->command,
+           waits_for);
   return TRUE;
 }
 

@@ -1,4 +1,5 @@
-/* cli_scrub.c - quorumfs scrub and quorumfs repair: looks for damage and differences, and waits for the end. */
+/* cli_scrub.c - quorumfs scrub and quorumfs repair: looks for damage and differences, and waits for
+ * the end. */
 #include "fs/cli/cli.h"
 #include "fs/util/shell.h"
 
@@ -7,7 +8,9 @@
 /* "big, a/b, c and 2 more" */
 static char *lost_text(JsonObject *status) {
   const gint64 all = cli_number(status, "lost_files");
-  JsonArray *names = json_object_has_member(status, "lost_names") ? json_object_get_array_member(status, "lost_names") : NULL;
+  JsonArray *names = json_object_has_member(status, "lost_names")
+                         ? json_object_get_array_member(status, "lost_names")
+                         : NULL;
   const guint told = names != NULL ? MIN(json_array_get_length(names), NAMES_TOLD) : 0;
   GString *out = g_string_new(NULL);
   for (guint i = 0; i < told; i++) {
@@ -20,17 +23,20 @@ static char *lost_text(JsonObject *status) {
 }
 
 static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
-  const gint64 bad = cli_number(status, "scrub_last_bad"), repaired = cli_number(status, "scrub_last_mended"),
+  const gint64 bad = cli_number(status, "scrub_last_bad"),
+               repaired = cli_number(status, "scrub_last_mended"),
                lost = cli_number(status, "scrub_last_lost");
   const gboolean *json = data;
   g_autofree char *names = lost_text(status);
   g_autofree char *line =
-      *json ? g_strdup_printf("{\"command\": \"%s\", \"bad_rows\": %" G_GINT64_FORMAT
-                              ", \"mended_rows\": %" G_GINT64_FORMAT ", \"lost_rows\": %" G_GINT64_FORMAT "}\n",
-                              run->command, bad, repaired, lost)
-            : g_strdup_printf("%" G_GINT64_FORMAT " damaged copies of files found, %" G_GINT64_FORMAT
-                              " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
-                              bad, repaired, lost, lost > 0 ? " " : "", names);
+      *json
+          ? g_strdup_printf("{\"command\": \"%s\", \"bad_rows\": %" G_GINT64_FORMAT
+                            ", \"mended_rows\": %" G_GINT64_FORMAT
+                            ", \"lost_rows\": %" G_GINT64_FORMAT "}\n",
+                            run->command, bad, repaired, lost)
+          : g_strdup_printf("%" G_GINT64_FORMAT " damaged copies of files found, %" G_GINT64_FORMAT
+                            " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
+                            bad, repaired, lost, lost > 0 ? " " : "", names);
   if (!cli_print(line))
     return CLI_FAILED;
   return lost == 0 ? CLI_OK : CLI_FAILED;
@@ -62,12 +68,14 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
 
 int cli_scrub(int argc, char **argv) {
   return run(argc, argv, "scrub",
-             "Reads everything that is stored, verifies every checksum, compares all replicas, and mends what is\n"
+             "Reads everything that is stored, verifies every checksum, compares all replicas, and "
+             "mends what is\n"
              "damaged or differs. The store serves meanwhile. " EXIT_STATUS);
 }
 
 int cli_repair(int argc, char **argv) {
   return run(argc, argv, "repair",
-             "Compares the versions of all keys at all their replicas and mends what differs, without reading the\n"
+             "Compares the versions of all keys at all their replicas and mends what differs, "
+             "without reading the\n"
              "data: quicker than scrub. " EXIT_STATUS);
 }

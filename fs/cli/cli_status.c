@@ -7,7 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-static const char *path_of(GPtrArray *mounts, guint i) { return ((const QfsMount *)g_ptr_array_index(mounts, i))->path; }
+static const char *path_of(GPtrArray *mounts, guint i) {
+  return ((const QfsMount *)g_ptr_array_index(mounts, i))->path;
+}
 
 /* The innermost mount that the working directory is in; NULL: none. */
 static char *mount_around(GPtrArray *mounts) {
@@ -16,19 +18,22 @@ static char *mount_around(GPtrArray *mounts) {
   for (guint i = 0; i < mounts->len; i++) {
     const char *path = path_of(mounts, i);
     const gsize len = strlen(path);
-    if (strncmp(here, path, len) == 0 && (here[len] == '/' || here[len] == '\0') && (best == NULL || len >= strlen(best)))
+    if (strncmp(here, path, len) == 0 && (here[len] == '/' || here[len] == '\0') &&
+        (best == NULL || len >= strlen(best)))
       best = path;
   }
   return g_strdup(best);
 }
 
-/* Another user's store tells nothing about the caller's; a dead mount is the very thing that is to be told. */
+/* Another user's store tells nothing about the caller's; a dead mount is the very thing that is to
+ * be told. */
 static void keep_own(GPtrArray *mounts) {
   g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
   for (guint i = mounts->len; i-- > 0;) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     const gboolean is_own = geteuid() == 0 || mount->uid == geteuid();
-    if (!is_own || !g_hash_table_add(seen, g_strdup(mount->path))) /* or it lies below another one */
+    /* or it lies below another one */
+    if (!is_own || !g_hash_table_add(seen, g_strdup(mount->path)))
       g_ptr_array_remove_index(mounts, i);
   }
 }
@@ -36,7 +41,8 @@ static void keep_own(GPtrArray *mounts) {
 /* $QUORUMFS, if a store is mounted there; NULL: none is. */
 static char *mount_of_command(GPtrArray *mounts) {
   const char *path = g_getenv("QUORUMFS");
-  g_autofree char *absolute = path != NULL && *path != '\0' ? g_canonicalize_filename(path, NULL) : NULL;
+  g_autofree char *absolute =
+      path != NULL && *path != '\0' ? g_canonicalize_filename(path, NULL) : NULL;
   for (guint i = 0; absolute != NULL && i < mounts->len; i++)
     if (strcmp(path_of(mounts, i), absolute) == 0)
       return g_steal_pointer(&absolute);
@@ -66,8 +72,10 @@ char *cli_choose_mount(const char *command) {
   if (mounts->len == 1)
     return g_strdup(path_of(mounts, 0));
   if (mounts->len == 0) {
-    cli_fail(CLI_CODE_NOT_MOUNTED, is_any ? "%s: you have mounted no quorumfs store; name another user's by its path"
-                                          : "%s: no quorumfs store is mounted", command);
+    cli_fail(CLI_CODE_NOT_MOUNTED,
+             is_any ? "%s: you have mounted no quorumfs store; name another user's by its path"
+                    : "%s: no quorumfs store is mounted",
+             command);
     return NULL;
   }
   g_autoptr(GString) paths = g_string_new(NULL);
@@ -91,7 +99,8 @@ static int exit_status(const char *text, gboolean json) {
   g_autoptr(JsonParser) parser = json_parser_new();
   const char *code = NULL;
   if (json && json_parser_load_from_data(parser, text, -1, NULL))
-    code = json_object_get_string_member_with_default(json_node_get_object(json_parser_get_root(parser)), "health", NULL);
+    code = json_object_get_string_member_with_default(
+        json_node_get_object(json_parser_get_root(parser)), "health", NULL);
   for (ControlHealth health = CONTROL_HEALTHY; health <= CONTROL_CANNOT_WRITE; health++)
     if (json ? g_strcmp0(code, control_health_code(health)) == 0
              : g_str_has_prefix(text, control_health_title(health)))
@@ -107,12 +116,16 @@ int cli_status(int argc, char **argv) {
   };
   static const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary = "Tells whether the store that PATH lies in is healthy, what to do if not, and the state of its\n"
-                 "nodes (default: the store at $QUORUMFS, else the one that the working directory is in, else the only\n"
-                 "one that you have mounted; for root: that anybody has).\n"
-                 "Works also when every node is down. Ends with the command that shows the daemon's log.\n"
-                 "Exit status: 0 healthy, 1 degraded (all keys are served, but fewer nodes may fail than usual, or\n"
-                 "room runs out), 2 all files or some cannot be written, 3 cannot tell, or wrong usage.",
+      .summary =
+          "Tells whether the store that PATH lies in is healthy, what to do if not, and the state "
+          "of its\n"
+          "nodes (default: the store at $QUORUMFS, else the one that the working directory is in, "
+          "else the only\n"
+          "one that you have mounted; for root: that anybody has).\n"
+          "Works also when every node is down. Ends with the command that shows the daemon's log.\n"
+          "Exit status: 0 healthy, 1 degraded (all keys are served, but fewer nodes may fail than "
+          "usual, or\n"
+          "room runs out), 2 all files or some cannot be written, 3 cannot tell, or wrong usage.",
       .min = 0,
       .max = 1,
   };

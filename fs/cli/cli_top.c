@@ -18,7 +18,8 @@
 /* Beyond its time an answer is late after so long. */
 #define LATE_US (2 * G_USEC_PER_SEC)
 
-/* What the thread gives away, through a pipe: as whole pointers, which pipe(7) never parts. It does not touch it again. */
+/* What the thread gives away, through a pipe: as whole pointers, which pipe(7) never parts. It does
+ * not touch it again. */
 typedef struct {
   JsonParser *parser;
   JsonObject *status; /* the parser's; NULL: *error */
@@ -74,9 +75,9 @@ static int start_reader(const char *root, gint64 delay_us) {
 typedef struct {
   TopView view;
   Reading *former, *now;
-  gboolean live;      /* a screen, not frames of text */
+  gboolean live; /* a screen, not frames of text */
   gint64 delay_us;
-  guint64 left;       /* frames */
+  guint64 left; /* frames */
 } Top;
 
 /* TRUE: there is a new one. */
@@ -89,7 +90,8 @@ static gboolean take_reading(Top *top, int fd) {
   top->now = reading;
   top->view.now = reading->status;
   top->view.former = top->former != NULL ? top->former->status : NULL;
-  top->view.seconds = top->former != NULL ? (double)(reading->at_us - top->former->at_us) / G_USEC_PER_SEC : 0;
+  top->view.seconds =
+      top->former != NULL ? (double)(reading->at_us - top->former->at_us) / G_USEC_PER_SEC : 0;
   return TRUE;
 }
 
@@ -108,7 +110,9 @@ static gboolean show(Top *top) {
   const gint64 late_us = g_get_monotonic_time() - top->now->at_us - top->delay_us;
   const int age_s = (int)((late_us + top->delay_us) / G_USEC_PER_SEC);
   g_autofree char *notice =
-      late_us >= LATE_US ? g_strdup_printf("the daemon does not answer; what follows is %d s old", age_s) : NULL;
+      late_us >= LATE_US
+          ? g_strdup_printf("the daemon does not answer; what follows is %d s old", age_s)
+          : NULL;
   top->view.notice = notice;
   top_screen_size(&top->view.width, &top->view.height);
   if (!top->live)
@@ -192,7 +196,8 @@ static int top_of(const char *root, double seconds, guint64 count, gboolean coun
 static gboolean parse_seconds(const char *text, double *out) {
   char *end = NULL;
   *out = text != NULL ? g_ascii_strtod(text, &end) : 1;
-  if (text == NULL || ((g_ascii_isdigit(*text) || *text == '.') && *end == '\0' && *out >= SECONDS_MIN && *out <= SECONDS_MAX))
+  if (text == NULL || ((g_ascii_isdigit(*text) || *text == '.') && *end == '\0' &&
+                       *out >= SECONDS_MIN && *out <= SECONDS_MAX))
     return TRUE;
   cli_error("top: --delay %s: not a number of seconds from 0.1 to 86400", text);
   return FALSE;
@@ -201,19 +206,25 @@ static gboolean parse_seconds(const char *text, double *out) {
 int cli_top(int argc, char **argv) {
   g_autofree char *delay = NULL, *count = NULL;
   const GOptionEntry entries[] = {
-      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "time between two looks (default: 1)", "SECONDS"},
-      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "print so many frames as plain text, and end", "N"},
+      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "time between two looks (default: 1)",
+       "SECONDS"},
+      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count,
+       "print so many frames as plain text, and end", "N"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "[PATH]",
-      .summary = "Shows what the store that PATH lies in does (default: as for status), again each second: is it\n"
-                 "healthy, repairs under way, operations a second and how long they take, the nodes, and, to who\n"
-                 "mounted the store and root, the busiest keys.\n"
-                 "Keys: q leaves, s sorts the nodes by something else, h explains the columns.\n"
-                 "Where there is no screen (a pipe, TERM=dumb) it prints a frame of plain text each time. NO_COLOR is\n"
-                 "respected.\n"
-                 "Exit status: 0 left, or all frames printed; 1 the store cannot be read; 2 wrong usage.",
+      .summary =
+          "Shows what the store that PATH lies in does (default: as for status), again each "
+          "second: is it\n"
+          "healthy, repairs under way, operations a second and how long they take, the nodes, and, "
+          "to who\n"
+          "mounted the store and root, the busiest keys.\n"
+          "Keys: q leaves, s sorts the nodes by something else, h explains the columns.\n"
+          "Where there is no screen (a pipe, TERM=dumb) it prints a frame of plain text each time. "
+          "NO_COLOR is\n"
+          "respected.\n"
+          "Exit status: 0 left, or all frames printed; 1 the store cannot be read; 2 wrong usage.",
       .min = 0,
       .max = 1,
   };

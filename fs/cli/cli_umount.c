@@ -1,13 +1,13 @@
 /* cli_umount.c - quorumfs umount: unmounts, and returns when the daemon has closed the store, so
  * that the next mount of the same store does not find it locked. */
 #include "fs/cli/cli.h"
+#include "fs/mount/mount_guard.h"
 #include "fs/mount/mount_users.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/mount/options.h"
 #include "fs/mount/remount.h"
-#include "fs/mount/mount_guard.h"
-#include "fs/util/shell.h"
 #include "fs/mount/temporary.h"
+#include "fs/util/shell.h"
 #include "storage/files/dying.h"
 
 #include <errno.h>
@@ -40,7 +40,8 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   if (result != 1)
     result = poll(&poll_fd, 1, LOOK_MS); /* mostly its other threads end in this moment */
   if (result != 1 && qfs_process_is_dying(pid)) {
-    cli_error("%s: unmounted, and the store is closed but for a node whose disk does not answer: process %d ends when it does",
+    cli_error("%s: unmounted, and the store is closed but for a node whose disk does not answer: "
+              "process %d ends when it does",
               path, pid);
     return TRUE;
   }
@@ -49,7 +50,8 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   return result == 1;
 }
 
-/* Whoever just looks at the mount, such as df(1), holds it busy for a moment. If then only 'quorumfs watch' does, that ends. */
+/* Whoever just looks at the mount, such as df(1), holds it busy for a moment. If then only
+ * 'quorumfs watch' does, that ends. */
 static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError **error) {
   const char *path = mount->path;
   gint64 until_us = g_get_monotonic_time() + BUSY_PATIENCE_US;
@@ -58,7 +60,8 @@ static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError *
     GError *failure = NULL;
     if (qfs_mountpoint_unmount(path, lazy, &failure))
       return TRUE;
-    const gboolean is_busy = g_error_matches(failure, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY);
+    const gboolean is_busy =
+        g_error_matches(failure, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY);
     if (is_busy && !has_asked && g_get_monotonic_time() > until_us) {
       has_asked = TRUE;
       until_us += qfs_mount_end_watchers(mount->minor) ? WATCHERS_PATIENCE_US : 0;
@@ -93,17 +96,21 @@ static gboolean tell_elsewhere(const QfsMount *mount) {
     return FALSE;
   g_autofree char *path = qfs_shell_word(there);
   cli_error("%s: unmounted here, but another mount namespace, that of process %d, still has it; "
-            "'nsenter -t %d -m umount %s' ends that", mount->path, pid, pid, path);
+            "'nsenter -t %d -m umount %s' ends that",
+            mount->path, pid, pid, path);
   return TRUE;
 }
 
-/* A plain mount would take the default store. What a killed daemon left of an ephemeral one is removed by the next. */
+/* A plain mount would take the default store. What a killed daemon left of an ephemeral one is
+ * removed by the next. */
 static void tell_remount(const QfsMount *mount) {
-  g_autofree char *usual = qfs_options_default_store(), *conf = g_build_filename(mount->source, "store.conf", NULL);
-  if (!g_path_is_absolute(mount->source) || strcmp(mount->source, usual) == 0 || access(conf, F_OK) != 0 ||
-      qfs_temporary_has(mount->source))
+  g_autofree char *usual = qfs_options_default_store(),
+                  *conf = g_build_filename(mount->source, "store.conf", NULL);
+  if (!g_path_is_absolute(mount->source) || strcmp(mount->source, usual) == 0 ||
+      access(conf, F_OK) != 0 || qfs_temporary_has(mount->source))
     return;
-  g_autofree char *command = qfs_remount_command(mount), *line = g_strdup_printf("mount again with: %s\n", command);
+  g_autofree char *command = qfs_remount_command(mount),
+                  *line = g_strdup_printf("mount again with: %s\n", command);
   cli_print(line);
 }
 

@@ -1,4 +1,5 @@
-/* cli_watch.c - quorumfs watch: prints changes as they are acknowledged, from .quorumfs/events (events.h). */
+/* cli_watch.c - quorumfs watch: prints changes as they are acknowledged, from .quorumfs/events
+ * (events.h). */
 #include "fs/cli/cli.h"
 #include "fs/control/events.h"
 #include "fs/mount/mount_users.h"
@@ -57,8 +58,9 @@ static gboolean is_below(const char *key, const char *dir) {
 static gboolean concerns(const Watch *watch, const Line *line) {
   if (strcmp(line->kind, "lost") == 0 || is_below(line->key, watch->key))
     return TRUE;
-  return line->new_key != NULL && (is_below(line->new_key, watch->key) || is_below(watch->key, line->key) ||
-                                   is_below(watch->key, line->new_key));
+  return line->new_key != NULL &&
+         (is_below(line->new_key, watch->key) || is_below(watch->key, line->key) ||
+          is_below(watch->key, line->new_key));
 }
 
 static void add_member(GString *object, const char *name, const char *text) {
@@ -66,7 +68,8 @@ static void add_member(GString *object, const char *name, const char *text) {
   cli_json_append(object, text, strlen(text));
 }
 
-/* JSON is Unicode and keys are bytes: what is none is replaced, and told percent-encoded beside it. */
+/* JSON is Unicode and keys are bytes: what is none is replaced, and told percent-encoded beside
+ * it. */
 static void add_key(GString *object, const char *name, const char *key) {
   g_autofree char *text = g_utf8_make_valid(key, -1);
   add_member(object, name, text);
@@ -115,10 +118,13 @@ static gboolean take_lines(Watch *watch, GString *text) {
   return printed;
 }
 
-/* 'quorumfs umount' asks for the end. The signal is let through only while there is nothing to print. */
+/* 'quorumfs umount' asks for the end. The signal is let through only while there is nothing to
+ * print. */
 static volatile sig_atomic_t is_unmounting;
 
-static void note_unmount(int number) { is_unmounting = 1; }
+static void note_unmount(int number) {
+  is_unmounting = 1;
+}
 
 static void heed_unmount(void) {
   const struct sigaction action = {.sa_handler = note_unmount};
@@ -129,7 +135,8 @@ static void heed_unmount(void) {
   sigaction(QFS_WATCH_END, &action, NULL);
 }
 
-/* Until there are changes, or the store is to be unmounted. FALSE: nobody reads what is printed any more. */
+/* Until there are changes, or the store is to be unmounted. FALSE: nobody reads what is printed any
+ * more. */
 static gboolean wait_for_changes(int fd) {
   struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = STDOUT_FILENO}};
   sigset_t none;
@@ -141,7 +148,8 @@ static gboolean wait_for_changes(int fd) {
 
 static int fail(int error) {
   const CliCode code = cli_code(error);
-  cli_fail(code, "watch: %s", code == CLI_CODE_NOT_MOUNTED ? "the store was unmounted" : g_strerror(error));
+  cli_fail(code, "watch: %s",
+           code == CLI_CODE_NOT_MOUNTED ? "the store was unmounted" : g_strerror(error));
   return CLI_FAILED;
 }
 
@@ -167,19 +175,23 @@ int cli_watch(int argc, char **argv) {
   gboolean json = FALSE;
   g_autofree char *count = NULL;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print each change as a JSON object, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print each change as a JSON object, errors too",
+       NULL},
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "end after so many changes", "N"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH",
-      .summary =
-          "Waits, and prints changes of PATH and of everything below it, one line each, as they are acknowledged:\n"
-          "  TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY\n"
-          "  TIMESTAMP rename|link KEY<tab>NEW-KEY\n"
-          "Keys are relative to the mount; backslash and control characters are escaped as printf %b undoes it.\n"
-          "'0 lost N': the reader of the output was too slow, and N changes of the store are missing here.\n"
-          "Exit status: 0 after N changes, 1 the store was unmounted or cannot be watched, 2 wrong usage.",
+      .summary = "Waits, and prints changes of PATH and of everything below it, one line each, as "
+                 "they are acknowledged:\n"
+                 "  TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY\n"
+                 "  TIMESTAMP rename|link KEY<tab>NEW-KEY\n"
+                 "Keys are relative to the mount; backslash and control characters are escaped as "
+                 "printf %b undoes it.\n"
+                 "'0 lost N': the reader of the output was too slow, and N changes of the store "
+                 "are missing here.\n"
+                 "Exit status: 0 after N changes, 1 the store was unmounted or cannot be watched, "
+                 "2 wrong usage.",
       .min = 1,
       .max = 1,
   };
@@ -200,9 +212,11 @@ int cli_watch(int argc, char **argv) {
   g_autofree char *path = g_build_filename(root, ".quorumfs", "events", NULL);
   heed_unmount();
   int fd = open(path, O_RDONLY | O_CLOEXEC);
-  /* To other users than the one who mounted the store it tells only what happens from now on, and ends where they are. */
+  /* To other users than the one who mounted the store it tells only what happens from now on, and
+   * ends where they are. */
   if (fd < 0 || (lseek(fd, 0, SEEK_END) < 0 && errno != ESPIPE)) {
-    cli_fail(cli_code(errno), "watch: %s", errno == EBUSY ? "too many others watch the store" : g_strerror(errno));
+    cli_fail(cli_code(errno), "watch: %s",
+             errno == EBUSY ? "too many others watch the store" : g_strerror(errno));
     if (fd >= 0)
       close(fd);
     return CLI_FAILED;

@@ -1,15 +1,16 @@
 /* cli_with.c - quorumfs with: runs a command that has a store of its own, for tests.
  *
- * Three processes: this one, the daemon and the command. Whichever is killed, the others learn of it: the kernel signals
- * both children when this process dies, and the next temporary store removes what nobody was left to remove (temporary.h).
+ * Three processes: this one, the daemon and the command. Whichever is killed, the others learn of
+ * it: the kernel signals both children when this process dies, and the next temporary store removes
+ * what nobody was left to remove (temporary.h).
  */
 #include "fs/cli/cli.h"
 #include "fs/mount/daemon.h"
-#include "fs/util/log.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/mount/options.h"
-#include "fs/serve.h"
 #include "fs/mount/temporary.h"
+#include "fs/serve.h"
+#include "fs/util/log.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -122,14 +123,18 @@ static int run_with(char **lists, char **command) {
 int cli_with(int argc, char **argv) {
   g_auto(GStrv) lists = NULL;
   const GOptionEntry entries[] = {
-      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists, "mount options: see 'quorumfs mount --help'", "OPTIONS"},
+      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists,
+       "mount options: see 'quorumfs mount --help'", "OPTIONS"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "COMMAND [ARGUMENT...]",
-      .summary = "Mounts a new, temporary store, runs COMMAND with the mountpoint's path in $QUORUMFS, and removes\n"
-                 "everything when COMMAND ends, or when anything is killed. Nothing is synced, so it is quick.\n"
-                 "Exit status: COMMAND's; 125 no store could be mounted, 126 COMMAND cannot be run, 127 it is not\n"
+      .summary = "Mounts a new, temporary store, runs COMMAND with the mountpoint's path in "
+                 "$QUORUMFS, and removes\n"
+                 "everything when COMMAND ends, or when anything is killed. Nothing is synced, so "
+                 "it is quick.\n"
+                 "Exit status: COMMAND's; 125 no store could be mounted, 126 COMMAND cannot be "
+                 "run, 127 it is not\n"
                  "found, 128+N it was ended by signal N.",
       .min = 1,
       .max = G_MAXINT,

@@ -14,9 +14,9 @@ typedef struct {
 static const Command commands[] = {
     {"mount", cli_mount}, {"umount", cli_umount},       {"put", cli_put},
     {"get", cli_get},     {"delete", cli_delete},       {"status", cli_status},
-    {"nodes", cli_nodes}, {"partition", cli_partition},
-    {"gc", cli_gc},       {"scrub", cli_scrub},         {"repair", cli_repair},
-    {"watch", cli_watch}, {"top", cli_top},             {"with", cli_with},
+    {"nodes", cli_nodes}, {"partition", cli_partition}, {"gc", cli_gc},
+    {"scrub", cli_scrub}, {"repair", cli_repair},       {"watch", cli_watch},
+    {"top", cli_top},     {"with", cli_with},
 };
 
 static const char help[] =
@@ -27,21 +27,26 @@ static const char help[] =
     "Commands:\n"
     "  mount [-f] [-o OPTIONS] MOUNTPOINT   mount a store; made if it is new\n"
     "  umount [-l] MOUNTPOINT               unmount and wait until the store is closed\n"
-    "  put PATH VALUE|-                     store a value ('-': from standard input); compare-and-swap\n"
+    "  put PATH VALUE|-                     store a value ('-': from standard input); "
+    "compare-and-swap\n"
     "  get PATH                             print a value\n"
     "  delete PATH                          delete a key\n"
     "  status [PATH]                        is the store healthy, and what to do if not\n"
     "  nodes [PATH [N up|down|crash|evict]] the nodes; opens, closes or gives up one\n"
-    "  top [-d SECONDS] [PATH]              a live view: operations, how long they take, nodes, busiest keys\n"
+    "  top [-d SECONDS] [PATH]              a live view: operations, how long they take, nodes, "
+    "busiest keys\n"
     "  watch PATH                           prints changes as they are acknowledged\n"
     "  gc PATH                              forgets deleted keys, whatever their age\n"
-    "  scrub PATH                           verifies every byte of every replica, mends what is bad\n"
+    "  scrub PATH                           verifies every byte of every replica, mends what is "
+    "bad\n"
     "  repair PATH                          compares all replicas, mends what differs\n"
     "  with [-o OPTIONS] COMMAND...         runs a command with a temporary store, for tests\n"
     "  partition PATH [GROUPS|heal]         parts the links between nodes, for tests\n"
     "\n"
-    "'quorumfs COMMAND --help' tells more about each, 'man quorumfs' all. Guides are in share/doc/quorumfs: operating.md\n"
-    "(something is wrong, disks, backups), files.md (what you can rely on), scripts.md and security.md.\n"
+    "'quorumfs COMMAND --help' tells more about each, 'man quorumfs' all. Guides are in "
+    "share/doc/quorumfs: operating.md\n"
+    "(something is wrong, disks, backups), files.md (what you can rely on), scripts.md and "
+    "security.md.\n"
     "\n"
     "Options:\n"
     "  -h, --help       print this text\n"
@@ -75,7 +80,8 @@ static int run_for_mount8(int argc, char **argv) {
         strcmp(argv[i], "-o") == 0 || strcmp(argv[i], "-t") == 0 || strcmp(argv[i], "-N") == 0;
     if (takes_value && i + 1 < argc) {
       if (strcmp(argv[i], "-o") == 0) {
-        named = named || g_regex_match_simple("(^|(?<!\\\\),)(store=|ephemeral(,|$))", argv[i + 1], 0, 0);
+        named = named ||
+                g_regex_match_simple("(^|(?<!\\\\),)(store=|ephemeral(,|$))", argv[i + 1], 0, 0);
         g_ptr_array_add(arguments, argv[i]);
         g_ptr_array_add(arguments, argv[i + 1]);
       }
@@ -88,7 +94,9 @@ static int run_for_mount8(int argc, char **argv) {
     }
   }
   if (named == (store != NULL)) {
-    cli_error(named ? "source '%s' and -o name a store each: leave one out" : "source '%s': give the store's directory", argv[1]);
+    cli_error(named ? "source '%s' and -o name a store each: leave one out"
+                    : "source '%s': give the store's directory",
+              argv[1]);
     return CLI_USAGE;
   }
   g_ptr_array_add(arguments, (gpointer) "--");
@@ -98,7 +106,8 @@ static int run_for_mount8(int argc, char **argv) {
   return cli_mount(count, (char **)arguments->pdata);
 }
 
-/* Whoever starts us may have closed some of them, and what is opened next would take their place. */
+/* Whoever starts us may have closed some of them, and what is opened next would take their
+ * place. */
 static void open_standard_files(void) {
   int fd;
   do
@@ -127,7 +136,7 @@ int main(int argc, char **argv) {
   for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)
     if (strcmp(command, commands[i].name) == 0)
       return commands[i].run(argc - 1, argv + 1);
-  cli_error("unknown %s '%s'%s; see 'quorumfs --help'", command[0] == '-' ? "option" : "command", command,
-            strcmp(command, "unmount") == 0 ? ": it is called umount" : "");
+  cli_error("unknown %s '%s'%s; see 'quorumfs --help'", command[0] == '-' ? "option" : "command",
+            command, strcmp(command, "unmount") == 0 ? ": it is called umount" : "");
   return CLI_USAGE;
 }

@@ -20,9 +20,13 @@ static void line_free(gpointer data) {
   g_free(line);
 }
 
-static GPtrArray *lines_new(void) { return g_ptr_array_new_with_free_func(line_free); }
+static GPtrArray *lines_new(void) {
+  return g_ptr_array_new_with_free_func(line_free);
+}
 
-static guint width_of(gunichar c) { return g_unichar_iszerowidth(c) ? 0 : g_unichar_iswide(c) ? 2 : 1; }
+static guint width_of(gunichar c) {
+  return g_unichar_iszerowidth(c) ? 0 : g_unichar_iswide(c) ? 2 : 1;
+}
 
 /* Cuts `text` to `width` columns; *out_used: how many it takes. */
 static char *fit(const char *text, guint width, guint *out_used) {
@@ -37,7 +41,8 @@ static char *fit(const char *text, guint width, guint *out_used) {
   return g_strndup(valid, (gsize)(at - valid));
 }
 
-static void add(GPtrArray *lines, guint width, TopStyle style, const char *format, ...) G_GNUC_PRINTF(4, 5);
+static void add(GPtrArray *lines, guint width, TopStyle style, const char *format, ...)
+    G_GNUC_PRINTF(4, 5);
 static void add(GPtrArray *lines, guint width, TopStyle style, const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
@@ -48,8 +53,10 @@ static void add(GPtrArray *lines, guint width, TopStyle style, const char *forma
   g_ptr_array_add(lines, line);
 }
 
-/* On as many lines as it takes, broken between words; all but the first begin with two blanks, and all but the last end with `joint`. */
-static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *joint, const char *text) {
+/* On as many lines as it takes, broken between words; all but the first begin with two blanks, and
+ * all but the last end with `joint`. */
+static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *joint,
+                     const char *text) {
   const glong space = (glong)width - (glong)strlen(joint);
   g_auto(GStrv) words = g_strsplit(text, " ", -1);
   g_autoptr(GString) line = g_string_new(words[0]);
@@ -95,7 +102,8 @@ static void add_head(GPtrArray *lines, const TopView *view) {
                                                          : "CANNOT WRITE";
   const TopStyle style = *title == 'H' ? TOP_GOOD : *title == 'D' ? TOP_WARNING : TOP_BAD;
   const gboolean has_keys = view->height > 0;
-  add(lines, view->width, TOP_HEADER, "%s  %squorumfs on %s", time, has_keys ? "q leaves, h helps  " : "", view->mountpoint);
+  add(lines, view->width, TOP_HEADER, "%s  %squorumfs on %s", time,
+      has_keys ? "q leaves, h helps  " : "", view->mountpoint);
   if (view->notice != NULL) {
     add(lines, view->width, TOP_BAD, "%s", view->notice);
     return;
@@ -108,7 +116,8 @@ static void add_head(GPtrArray *lines, const TopView *view) {
   const guint more = json_array_get_length(remedies) - 1;
   const char *first = json_array_get_string_element(remedies, 0);
   g_autofree char *program = qfs_shell_program();
-  g_autofree char *others = more > 0 ? g_strdup_printf(" (and %u more: quorumfs status)", more) : g_strdup("");
+  g_autofree char *others =
+      more > 0 ? g_strdup_printf(" (and %u more: quorumfs status)", more) : g_strdup("");
   g_autofree char *remedy = g_strdup_printf("To mend: %s%s", first, others);
   /* What is copied to a shell stays one command. */
   add_text(lines, view->width, TOP_PLAIN, g_str_has_prefix(first, program) ? " \\" : "", remedy);
@@ -136,13 +145,16 @@ static void add_work(GPtrArray *lines, const TopView *view) {
     JsonObject *node = json_array_get_object_element(nodes, i);
     if (!json_object_has_member(node, "progress_percent"))
       continue;
-    g_autofree char *left = control_time_left(json_object_get_int_member_with_default(node, "seconds_left", -1));
-    append_work(out, "node %u %s %d%%", i + 1, text(node, "state"), (int)number(node, "progress_percent"));
+    g_autofree char *left =
+        control_time_left(json_object_get_int_member_with_default(node, "seconds_left", -1));
+    append_work(out, "node %u %s %d%%", i + 1, text(node, "state"),
+                (int)number(node, "progress_percent"));
     if (left != NULL)
       g_string_append_printf(out, " (%s)", left);
   }
   if (json_object_get_boolean_member_with_default(status, "moving", FALSE)) {
-    append_work(out, "moving to %d nodes %d%%", (int)number(status, "wanted_nodes"), (int)number(status, "moving_percent"));
+    append_work(out, "moving to %d nodes %d%%", (int)number(status, "wanted_nodes"),
+                (int)number(status, "moving_percent"));
     append_waiting(out, status, "moving_waits_for");
   }
   if (json_object_get_boolean_member_with_default(status, "scrub_running", FALSE)) {
@@ -174,7 +186,8 @@ static gint64 percentile(JsonArray *former, JsonArray *now, guint percent) {
   gint64 us = -1;
   for (guint i = 0; i < length; i++) {
     JsonArray *pair = json_array_get_array_element(now, i);
-    count[i] = (guint)json_array_get_int_element(pair, 1) - counted_at(former, json_array_get_int_element(pair, 0));
+    count[i] = (guint)json_array_get_int_element(pair, 1) -
+               counted_at(former, json_array_get_int_element(pair, 0));
     all += count[i];
   }
   for (guint i = 0; i < length && seen * 100 < all * percent; i++) {
@@ -189,23 +202,32 @@ static char *duration(gint64 us) {
     return g_strdup("-");
   if (us < 1000)
     return g_strdup_printf("%d us", (int)us);
-  return us < 1000000 ? g_strdup_printf("%.1f ms", (double)us / 1e3) : g_strdup_printf("%.1f s", (double)us / 1e6);
+  return us < 1000000 ? g_strdup_printf("%.1f ms", (double)us / 1e3)
+                      : g_strdup_printf("%.1f s", (double)us / 1e6);
 }
 
-static char *rate(double per_second) { return g_strdup_printf(per_second < 9.95 ? "%.1f" : "%.0f", per_second); }
+static char *rate(double per_second) {
+  return g_strdup_printf(per_second < 9.95 ? "%.1f" : "%.0f", per_second);
+}
 
 static void add_operations(GPtrArray *lines, const TopView *view) {
-  JsonObject *now = object_of(view->now, "operations"), *former = object_of(view->former, "operations");
+  JsonObject *now = object_of(view->now, "operations"),
+             *former = object_of(view->former, "operations");
   g_autoptr(GList) names = now != NULL ? json_object_get_members(now) : NULL;
-  add(lines, view->width, TOP_HEADER, "%-10s  %9s  %9s  %9s", "operation", "a second", "median", "99%");
+  add(lines, view->width, TOP_HEADER, "%-10s  %9s  %9s  %9s", "operation", "a second", "median",
+      "99%");
   for (GList *l = names; l != NULL; l = l->next) {
     JsonObject *kind = object_of(now, l->data), *before = object_of(former, l->data);
-    const guint count = before != NULL ? (guint)number(kind, "count") - (guint)number(before, "count") : 0;
+    const guint count =
+        before != NULL ? (guint)number(kind, "count") - (guint)number(before, "count") : 0;
     JsonArray *times = array(kind, "times_us"), *former_times = array(before, "times_us");
-    g_autofree char *often = before == NULL ? g_strdup("-") : count == 0 ? g_strdup("0") : rate(count / view->seconds);
+    g_autofree char *often = before == NULL ? g_strdup("-")
+                             : count == 0   ? g_strdup("0")
+                                            : rate(count / view->seconds);
     g_autofree char *median = duration(count > 0 ? percentile(former_times, times, 50) : -1);
     g_autofree char *late = duration(count > 0 ? percentile(former_times, times, 99) : -1);
-    add(lines, view->width, TOP_PLAIN, "%-10s  %9s  %9s  %9s", (const char *)l->data, often, median, late);
+    add(lines, view->width, TOP_PLAIN, "%-10s  %9s  %9s  %9s", (const char *)l->data, often, median,
+        late);
   }
 }
 
@@ -242,16 +264,19 @@ static void add_nodes(GPtrArray *lines, const TopView *view) {
   TopSort sort = view->sort;
   g_ptr_array_sort_with_data(sorted, compare_nodes, &sort);
   static const char *const marks[TOP_SORTS] = {"node", "lag", "keys", "size"};
-  add(lines, view->width, TOP_HEADER, "%-4s  %-16s  %11s  %9s  %10s  %9s  (by %s)", "node", "state", "lag", "keys", "size",
-      "reads in", marks[sort]);
+  add(lines, view->width, TOP_HEADER, "%-4s  %-16s  %11s  %9s  %10s  %9s  (by %s)", "node", "state",
+      "lag", "keys", "size", "reads in", marks[sort]);
   for (guint i = 0; i < sorted->len; i++) {
     JsonObject *node = g_ptr_array_index(sorted, i);
     const gboolean up = json_object_get_boolean_member_with_default(node, "in_sync", FALSE);
-    g_autofree char *size = g_format_size_full((guint64)number(node, "bytes"), G_FORMAT_SIZE_IEC_UNITS);
+    g_autofree char *size =
+        g_format_size_full((guint64)number(node, "bytes"), G_FORMAT_SIZE_IEC_UNITS);
     g_autofree char *lag = lag_of(node);
-    g_autofree char *reads = duration(up && number(node, "read_us") > 0 ? number(node, "read_us") : -1);
-    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING, "%-4d  %-16s  %11s  %9" G_GINT64_FORMAT "  %10s  %9s",
-        (int)number(node, "node"), text(node, "state"), lag, number(node, "keys"), size, reads);
+    g_autofree char *reads =
+        duration(up && number(node, "read_us") > 0 ? number(node, "read_us") : -1);
+    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING,
+        "%-4d  %-16s  %11s  %9" G_GINT64_FORMAT "  %10s  %9s", (int)number(node, "node"),
+        text(node, "state"), lag, number(node, "keys"), size, reads);
   }
 }
 
@@ -321,7 +346,9 @@ GPtrArray *top_frame_new(const TopView *view) {
     add_nodes(lines, view);
     const gboolean beside = view->width >= BESIDE_WIDTH;
     const guint above = beside ? first + 1 : lines->len + 2; /* lines that the keys cannot have */
-    const guint space = view->height == 0 ? TOP_KEYS_PLAIN : view->height > above ? view->height - above : 0;
+    const guint space = view->height == 0      ? TOP_KEYS_PLAIN
+                        : view->height > above ? view->height - above
+                                               : 0;
     g_autoptr(GPtrArray) keys = lines_new();
     add_keys(keys, view, beside ? view->width - LEFT_WIDTH - 2 : view->width, space);
     if (beside) {

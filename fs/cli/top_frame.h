@@ -17,7 +17,8 @@ typedef struct {
   char *beside; /* what follows without a style; NULL: nothing */
 } TopLine;
 
-typedef enum { TOP_BY_NUMBER, TOP_BY_LAG, TOP_BY_KEYS, TOP_BY_SIZE, TOP_SORTS } TopSort; /* of nodes */
+/* of nodes */
+typedef enum { TOP_BY_NUMBER, TOP_BY_LAG, TOP_BY_KEYS, TOP_BY_SIZE, TOP_SORTS } TopSort;
 
 typedef struct {
   JsonObject *former, *now; /* former NULL: there is only one reading, and no rates */

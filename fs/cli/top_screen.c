@@ -1,4 +1,5 @@
-/* top_screen.c - see top_screen.h. The commands are those of ECMA-48, which every terminal in use has, and xterm's 1049. */
+/* top_screen.c - see top_screen.h. The commands are those of ECMA-48, which every terminal in use
+ * has, and xterm's 1049. */
 #include "fs/cli/top_screen.h"
 
 #include <errno.h>
@@ -9,7 +10,8 @@
 #include <termios.h>
 #include <unistd.h>
 
-static const char enter_text[] = "\033[?1049h\033[?25l", leave_text[] = "\033[0m\033[?25h\033[?1049l";
+static const char enter_text[] = "\033[?1049h\033[?25l",
+                  leave_text[] = "\033[0m\033[?25h\033[?1049l";
 
 static struct termios former, own; /* constant while `has_keys` */
 static volatile sig_atomic_t entered, has_keys;
@@ -19,7 +21,8 @@ static gboolean plain;                  /* no colours */
 
 gboolean top_screen_is_there(void) {
   const char *terminal = g_getenv("TERM");
-  return isatty(STDOUT_FILENO) && terminal != NULL && *terminal != '\0' && strcmp(terminal, "dumb") != 0;
+  return isatty(STDOUT_FILENO) && terminal != NULL && *terminal != '\0' &&
+         strcmp(terminal, "dumb") != 0;
 }
 
 void top_screen_size(guint *out_width, guint *out_height) {
@@ -80,13 +83,16 @@ static void restore_and_raise(int number) {
   errno = saved;
 }
 
-static void note_size(int number) { disturbed = 1; }
+static void note_size(int number) {
+  disturbed = 1;
+}
 
 /* ---- life ---- */
 
 void top_screen_enter(void) {
-  static const int signals[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE, SIGALRM, SIGUSR1, SIGUSR2,
-                                SIGABRT, SIGSEGV, SIGBUS,  SIGFPE,  SIGILL,  SIGXCPU, SIGTSTP};
+  static const int signals[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
+                                SIGALRM, SIGUSR1, SIGUSR2, SIGABRT, SIGSEGV,
+                                SIGBUS,  SIGFPE,  SIGILL,  SIGXCPU, SIGTSTP};
   const char *no_colour = g_getenv("NO_COLOR");
   plain = no_colour != NULL && *no_colour != '\0';
   shown = g_ptr_array_new_with_free_func(g_free);
@@ -99,7 +105,8 @@ void top_screen_enter(void) {
   sigfillset(&action.sa_mask);
   for (gsize i = 0; i < G_N_ELEMENTS(signals); i++) {
     struct sigaction before;
-    if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN) /* as nohup(1) wants it */
+    /* as nohup(1) wants it */
+    if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
       sigaction(signals[i], &action, NULL);
   }
   action.sa_handler = note_size;
@@ -115,11 +122,14 @@ void top_screen_leave(void) {
 /* ---- drawing ---- */
 
 static char *styled(const TopLine *line) {
-  static const char *const codes[] = {
-      [TOP_PLAIN] = "",          [TOP_HEADER] = "\033[1m", [TOP_GOOD] = "\033[32m",
-      [TOP_WARNING] = "\033[33m", [TOP_BAD] = "\033[1;31m"};
+  static const char *const codes[] = {[TOP_PLAIN] = "",
+                                      [TOP_HEADER] = "\033[1m",
+                                      [TOP_GOOD] = "\033[32m",
+                                      [TOP_WARNING] = "\033[33m",
+                                      [TOP_BAD] = "\033[1;31m"};
   const gboolean bare = plain || line->style == TOP_PLAIN;
-  return g_strconcat(bare ? "" : codes[line->style], line->text, bare ? "" : "\033[0m", line->beside, NULL);
+  return g_strconcat(bare ? "" : codes[line->style], line->text, bare ? "" : "\033[0m",
+                     line->beside, NULL);
 }
 
 void top_screen_draw(GPtrArray *lines) {

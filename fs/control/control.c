@@ -43,8 +43,8 @@ struct QfsControlFile {
   Entry entry;
   guint node; /* ENTRY_STATE, ENTRY_DELAY, ENTRY_DROP, ENTRY_KEY */
   gboolean writer;
-  GBytes *text;    /* what reads return; NULL for rpc */
-  ControlRpc *rpc; /* ENTRY_RPC */
+  GBytes *text;            /* what reads return; NULL for rpc */
+  ControlRpc *rpc;         /* ENTRY_RPC */
   QfsEventsReader *events; /* ENTRY_EVENTS */
   QfsWatcher *watcher;     /* ... of another user: `events` is his; else NULL */
   QfsRecord *record;       /* ENTRY_KEY */
@@ -55,9 +55,12 @@ static void events_wake(gpointer token, gboolean readable, gpointer user_data) {
   control->wake(token, readable, control->user_data);
 }
 
-static gboolean is_own_key(const char *key) { return key != NULL && *key == '/'; }
+static gboolean is_own_key(const char *key) {
+  return key != NULL && *key == '/';
+}
 
-/* A file may have tens of thousands of names, and each change of it is one line for each that is told. */
+/* A file may have tens of thousands of names, and each change of it is one line for each that is
+ * told. */
 #define NAMES_TOLD_MAX 100
 
 char *control_path_of(QfsControl *control, const char *key) {
@@ -67,8 +70,10 @@ char *control_path_of(QfsControl *control, const char *key) {
   return path != NULL ? path : control->path(key, control->user_data);
 }
 
-static void tell(QfsControl *control, const QfsChange *change, const char *key, const char *former_key) {
-  g_autofree char *path = control_path_of(control, key), *former_path = control_path_of(control, former_key);
+static void tell(QfsControl *control, const QfsChange *change, const char *key,
+                 const char *former_key) {
+  g_autofree char *path = control_path_of(control, key),
+                  *former_path = control_path_of(control, former_key);
   const QfsWatchersPlace to = {key, path}, from = {former_key, former_path};
   qfs_events_add_as(control->events, change, path, former_path);
   qfs_watchers_tell(control->watchers, change, &to, &from, control->directory, control->user_data);
@@ -76,7 +81,9 @@ static void tell(QfsControl *control, const QfsChange *change, const char *key, 
 
 /* Of a file with several names: told under those that are known, and the one that was given. */
 static void told_by_names(QfsControl *control, const QfsChange *change) {
-  g_auto(GStrv) names = control->names != NULL ? control->names(change->record->key, NAMES_TOLD_MAX, control->user_data) : NULL;
+  g_auto(GStrv) names = control->names != NULL ? control->names(change->record->key, NAMES_TOLD_MAX,
+                                                                control->user_data)
+                                               : NULL;
   const char *given = change->former_key;
   for (char **name = names; name != NULL && *name != NULL; name++) {
     tell(control, change, *name, NULL);
@@ -89,7 +96,8 @@ static void told_by_names(QfsControl *control, const QfsChange *change) {
 
 /* A further name: told with a former one. */
 static void told_of_link(QfsControl *control, const QfsChange *change) {
-  g_auto(GStrv) names = control->names != NULL ? control->names(change->former_key, 1, control->user_data) : NULL;
+  g_auto(GStrv) names =
+      control->names != NULL ? control->names(change->former_key, 1, control->user_data) : NULL;
   gboolean known = names != NULL && names[0] != NULL;
   tell(control, change, change->record->key, known ? names[0] : change->record->key);
 }
@@ -104,7 +112,8 @@ static void engine_changed(const QfsChange *change, gpointer user_data) {
     tell(control, change, change->record->key, change->former_key);
 }
 
-void qfs_control_on_names(QfsControl *control, char **(*names)(const char *key, guint max, gpointer user_data)) {
+void qfs_control_on_names(QfsControl *control,
+                          char **(*names)(const char *key, guint max, gpointer user_data)) {
   control->names = names;
 }
 
@@ -114,7 +123,8 @@ void qfs_control_on_paths(QfsControl *control, char *(*path)(const char *key, gp
   control->directory = directory;
 }
 
-QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsControlChanged changed, gpointer user_data) {
+QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsControlChanged changed,
+                            gpointer user_data) {
   QfsControl *control = g_new0(QfsControl, 1);
   control->engine = engine;
   control->mountpoint = g_strdup(mountpoint);
@@ -149,7 +159,9 @@ void qfs_control_on_wake(QfsControl *control,
   control->wake = wake;
 }
 
-void qfs_control_set_metrics_url(QfsControl *control, const char *url) { control->metrics_url = g_strdup(url); }
+void qfs_control_set_metrics_url(QfsControl *control, const char *url) {
+  control->metrics_url = g_strdup(url);
+}
 
 char *qfs_control_metrics(QfsControl *control) {
   QfsEngineStatus *status = qfs_engine_status(control->engine);
@@ -158,9 +170,13 @@ char *qfs_control_metrics(QfsControl *control) {
   return text;
 }
 
-QfsOperations *qfs_control_operations(QfsControl *control) { return &control->operations; }
+QfsOperations *qfs_control_operations(QfsControl *control) {
+  return &control->operations;
+}
 
-QfsBusiest *qfs_control_busiest(QfsControl *control) { return control->busiest; }
+QfsBusiest *qfs_control_busiest(QfsControl *control) {
+  return control->busiest;
+}
 
 const char *qfs_control_explain(int error) {
   switch (error) {
@@ -171,7 +187,8 @@ const char *qfs_control_explain(int error) {
   case EIO:
     return "no replica could do it";
   case ENOSPC:
-    return "the disks of a majority are full, or the store has the size that it was mounted with; nothing was changed";
+    return "the disks of a majority are full, or the store has the size that it was mounted with; "
+           "nothing was changed";
   case EOVERFLOW:
     return "no timestamp is above the stored one";
   default:
@@ -274,9 +291,9 @@ guint64 qfs_control_size(QfsControl *control, const char *path) {
 }
 
 char **qfs_control_list(QfsControl *control, const char *path) {
-  static const char *const root[] = {"status", "status.json", "metrics",   "last-error",
-                                     "rpc",    "nodes",       "partition", "gc",
-                                     "scrub",  "repair",      "events",    "log",        NULL};
+  static const char *const root[] = {"status", "status.json", "metrics", "last-error", "rpc",
+                                     "nodes",  "partition",   "gc",      "scrub",      "repair",
+                                     "events", "log",         NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
   switch (parse_path(control, path, &node)) {
@@ -301,7 +318,8 @@ static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     QfsNodeStatus *node = &status->node[i];
-    g_autofree char *reason = g_steal_pointer(&node->reason), *quarantine = g_steal_pointer(&node->quarantine);
+    g_autofree char *reason = g_steal_pointer(&node->reason),
+                    *quarantine = g_steal_pointer(&node->quarantine);
     node->reason = reason != NULL ? g_strdup(control_plain_reason(reason, node->dir)) : NULL;
     node->quarantine = quarantine != NULL ? g_strdup("damaged") : NULL;
   }
@@ -341,7 +359,8 @@ static char *make_text(QfsControl *control, Entry entry, guint node, gboolean tr
 }
 
 /* A value below nodes/I/keys. */
-static QfsControlFile *open_key(QfsControl *control, const char *path, gboolean writer, int *out_errno) {
+static QfsControlFile *open_key(QfsControl *control, const char *path, gboolean writer,
+                                int *out_errno) {
   guint node;
   const char *key;
   QfsRecord *record = NULL;
@@ -366,14 +385,20 @@ static QfsControlFile *open_key(QfsControl *control, const char *path, gboolean 
   return file;
 }
 
-gboolean control_trusts(const QfsCaller *caller) { return caller->uid == 0 || caller->uid == geteuid(); }
+gboolean control_trusts(const QfsCaller *caller) {
+  return caller->uid == 0 || caller->uid == geteuid();
+}
 
-gboolean qfs_control_asks_groups(const char *path) { return strcmp(path, "rpc") == 0 || strcmp(path, "events") == 0; }
+gboolean qfs_control_asks_groups(const char *path) {
+  return strcmp(path, "rpc") == 0 || strcmp(path, "events") == 0;
+}
 
-gboolean qfs_control_is_stream(const QfsControlFile *file) { return file->watcher != NULL; }
+gboolean qfs_control_is_stream(const QfsControlFile *file) {
+  return file->watcher != NULL;
+}
 
-QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags, const QfsCaller *caller,
-                                 int *out_errno) {
+QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags,
+                                 const QfsCaller *caller, int *out_errno) {
   guint node = 0;
   Entry entry = parse_path(control, path, &node);
   mode_t mode = qfs_control_mode(control, path);
@@ -386,7 +411,8 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
     *out_errno = ENOENT;
   else if (S_ISDIR(mode))
     *out_errno = EISDIR;
-  else if ((writer && (mode & 0222) == 0) || (!trusted && (mode & (writer ? S_IWOTH : S_IROTH)) == 0))
+  else if ((writer && (mode & 0222) == 0) ||
+           (!trusted && (mode & (writer ? S_IWOTH : S_IROTH)) == 0))
     *out_errno = EACCES;
   else if (entry == ENTRY_RPC && (flags & O_ACCMODE) != O_RDWR)
     *out_errno = EINVAL;
@@ -394,8 +420,10 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
     *out_errno = EPERM;
   else {
     ControlRpc *rpc = entry == ENTRY_RPC ? control_rpc_new(control, caller) : NULL;
-    QfsWatcher *watcher = entry == ENTRY_EVENTS && !trusted ? qfs_watchers_join(control->watchers, caller) : NULL;
-    if ((entry == ENTRY_RPC && rpc == NULL) || (entry == ENTRY_EVENTS && !trusted && watcher == NULL)) {
+    QfsWatcher *watcher =
+        entry == ENTRY_EVENTS && !trusted ? qfs_watchers_join(control->watchers, caller) : NULL;
+    if ((entry == ENTRY_RPC && rpc == NULL) ||
+        (entry == ENTRY_EVENTS && !trusted && watcher == NULL)) {
       *out_errno = EBUSY;
       return NULL;
     }
@@ -408,7 +436,8 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
       file->rpc = rpc;
     } else if (entry == ENTRY_EVENTS) {
       file->watcher = watcher;
-      file->events = watcher != NULL ? qfs_watcher_reader(watcher) : qfs_events_open(control->events);
+      file->events =
+          watcher != NULL ? qfs_watcher_reader(watcher) : qfs_events_open(control->events);
     } else {
       char *text = qfs_printable(make_text(control, entry, node, trusted));
       file->text = g_bytes_new_take(text, strlen(text));
@@ -453,7 +482,8 @@ void qfs_control_read(QfsControlFile *file, off_t offset, gsize size, QfsControl
     done(error, data, user_data);
   } else if (file->record != NULL) {
     GBytes *data = NULL;
-    int error = control_key_read(file->control, file->node, file->record, (guint64)MAX(offset, 0), size, &data);
+    int error = control_key_read(file->control, file->node, file->record, (guint64)MAX(offset, 0),
+                                 size, &data);
     done(error, data, user_data);
   } else {
     done(0, control_slice(file->text, offset, size), user_data);
@@ -512,19 +542,21 @@ static gboolean parse_action(GBytes *data, QfsNodeAction *out_action) {
 }
 
 /* gc, scrub, repair. */
-static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done, gpointer user_data) {
+static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done,
+                    gpointer user_data) {
   g_autofree char *word = parse_word(data);
-  const char *name = file->entry == ENTRY_GC ? "gc" : file->entry == ENTRY_SCRUB ? "scrub" : "repair";
+  const char *name = file->entry == ENTRY_GC      ? "gc"
+                     : file->entry == ENTRY_SCRUB ? "scrub"
+                                                  : "repair";
   if (g_strcmp0(word, "now") != 0) {
     g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "%s: only 'now' can be written there", name);
     done(EINVAL, 0, user_data);
     return;
   }
   StateWrite *write = g_new(StateWrite, 1);
-  *write = (StateWrite){
-      .done = done, .user_data = user_data, .written = g_bytes_get_size(data)};
-  QfsRequest *request = qfs_request_new(file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL,
-                                        state_written, write);
+  *write = (StateWrite){.done = done, .user_data = user_data, .written = g_bytes_get_size(data)};
+  QfsRequest *request = qfs_request_new(
+      file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
   request->flags = file->entry == ENTRY_SCRUB ? QFS_SCRUB_VERIFY : 0;
   qfs_engine_submit(file->control->engine, request);
 }

@@ -31,7 +31,9 @@ gboolean control_faults_allowed(QfsControl *control, const char *path) {
   if (control->engine->config.faults && control->engine->ops->edit_links != NULL)
     return TRUE;
   g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL,
-        ".quorumfs/%s: faults can be injected only into a store that is mounted with the option 'faults'", path);
+        ".quorumfs/%s: faults can be injected only into a store that is mounted with the option "
+        "'faults'",
+        path);
   return FALSE;
 }
 

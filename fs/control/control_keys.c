@@ -1,6 +1,6 @@
-/* control_keys.c - nodes/I/keys: the tree as that replica alone holds it (storage/replica_tree.h), read-only. Every look is
- * a new one at the replica, through a read connection of its own and not through the coordinator. Thread-safe:
- * no state. */
+/* control_keys.c - nodes/I/keys: the tree as that replica alone holds it (storage/replica_tree.h),
+ * read-only. Every look is a new one at the replica, through a read connection of its own and not
+ * through the coordinator. Thread-safe: no state. */
 #include "fs/control/control_private.h"
 
 #include "fs/util/errno_map.h"
@@ -10,7 +10,8 @@
 #include <errno.h>
 #include <string.h>
 
-gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out_node, const char **out_below) {
+gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out_node,
+                               const char **out_below) {
   gsize digits;
   guint64 node;
   if (!g_str_has_prefix(path, "nodes/"))
@@ -49,7 +50,8 @@ static int look(QfsControl *control, guint node, QfsReaderFunc inspect, Look *st
     return EOPNOTSUPP;
   QfsStatus status = control->engine->ops->inspect(control->engine, node, inspect, state, &reason);
   if (status == QFS_IO) {
-    g_autofree char *key = state->entries != NULL ? qfs_key_join(state->key, "") : g_strdup(state->key);
+    g_autofree char *key =
+        state->entries != NULL ? qfs_key_join(state->key, "") : g_strdup(state->key);
     g_autofree char *path = control_path_of(control, key);
     qfs_log_key(path, "node %u: looking at '%s': %s", node, path, reason);
   }
@@ -71,12 +73,15 @@ static int look_up(QfsControl *control, guint node, const char *key, QfsRecord *
   return error;
 }
 
-/* What the node has of the key, or else the directory that another one has of it: NULL if there is none. */
+/* What the node has of the key, or else the directory that another one has of it: NULL if there is
+ * none. */
 static int find(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
   const int error = look_up(control, node, key, out_record);
-  for (guint other = 1; error == 0 && *out_record == NULL && other <= control->engine->config.nodes; other++) {
+  for (guint other = 1; error == 0 && *out_record == NULL && other <= control->engine->config.nodes;
+       other++) {
     QfsRecord *record = NULL;
-    if (other != node && look_up(control, other, key, &record) == 0 && record != NULL && record->kind == QFS_KIND_DIRECTORY)
+    if (other != node && look_up(control, other, key, &record) == 0 && record != NULL &&
+        record->kind == QFS_KIND_DIRECTORY)
       *out_record = record;
     else
       qfs_record_unref(record);
@@ -84,7 +89,8 @@ static int find(QfsControl *control, guint node, const char *key, QfsRecord **ou
   return error;
 }
 
-int qfs_control_key_lookup(QfsControl *control, guint node, const char *below, QfsRecord **out_record) {
+int qfs_control_key_lookup(QfsControl *control, guint node, const char *below,
+                           QfsRecord **out_record) {
   guint64 dir = QFS_ROOT_NUMBER;
   g_autofree char *key = g_strdup("");
   g_auto(GStrv) names = g_strsplit(below, "/", -1);
@@ -110,7 +116,8 @@ int qfs_control_key_lookup(QfsControl *control, guint node, const char *below, Q
 
 static gboolean do_list(QfsReplica *reader, gpointer data, GError **error) {
   Look *state = data;
-  return qfs_tree_list(reader, state->key, state->after, state->limit, state->entries, &state->more, error);
+  return qfs_tree_list(reader, state->key, state->after, state->limit, state->entries, &state->more,
+                       error);
 }
 
 static gint by_key(gconstpointer a, gconstpointer b) {
@@ -122,7 +129,8 @@ static void sort_out(GPtrArray *entries, const char *end) {
   g_ptr_array_sort(entries, by_key); /* stable */
   for (guint i = entries->len; i > 0; i--) {
     const QfsRecord *entry = entries->pdata[i - 1];
-    const gboolean is_double = i > 1 && strcmp(((const QfsRecord *)entries->pdata[i - 2])->key, entry->key) == 0;
+    const gboolean is_double =
+        i > 1 && strcmp(((const QfsRecord *)entries->pdata[i - 2])->key, entry->key) == 0;
     if (is_double || (end != NULL && strcmp(entry->key, end) > 0))
       g_ptr_array_remove_index(entries, i - 1);
   }
@@ -133,10 +141,10 @@ static const char *name_of(const char *key) {
   return slash != NULL ? slash + 1 : key;
 }
 
-/* A page of what the node has, with the directories of the others. Where one of them has more it ends: at *out_end, a key, newly
- * allocated; NULL: nothing follows. */
-static int list(QfsControl *control, guint node, const char *dir, const char *after, guint limit, GPtrArray *entries,
-                char **out_end) {
+/* A page of what the node has, with the directories of the others. Where one of them has more it
+ * ends: at *out_end, a key, newly allocated; NULL: nothing follows. */
+static int list(QfsControl *control, guint node, const char *dir, const char *after, guint limit,
+                GPtrArray *entries, char **out_end) {
   g_autofree char *end = NULL;
   for (guint i = 0; i <= control->engine->config.nodes; i++) {
     const guint at = i == 0 ? node : i; /* its own come first */
@@ -148,7 +156,8 @@ static int list(QfsControl *control, guint node, const char *dir, const char *af
     for (guint n = 0; n < rows->len; n++)
       if (at == node || ((const QfsRecord *)rows->pdata[n])->kind == QFS_KIND_DIRECTORY)
         g_ptr_array_add(entries, qfs_record_ref(rows->pdata[n]));
-    const char *last = state.more && rows->len > 0 ? ((const QfsRecord *)rows->pdata[rows->len - 1])->key : NULL;
+    const char *last =
+        state.more && rows->len > 0 ? ((const QfsRecord *)rows->pdata[rows->len - 1])->key : NULL;
     if (last != NULL && (end == NULL || strcmp(last, end) < 0)) {
       g_free(end);
       end = g_strdup(last);
@@ -159,8 +168,8 @@ static int list(QfsControl *control, guint node, const char *dir, const char *af
   return 0;
 }
 
-int qfs_control_key_list(QfsControl *control, guint node, const char *below, const char *after, guint limit,
-                         GPtrArray **out_entries, gboolean *out_more) {
+int qfs_control_key_list(QfsControl *control, guint node, const char *below, const char *after,
+                         guint limit, GPtrArray **out_entries, gboolean *out_more) {
   g_autoptr(QfsRecord) record = NULL;
   int error = *below != '\0' ? qfs_control_key_lookup(control, node, below, &record) : 0;
   if (error == 0 && record != NULL && record->kind != QFS_KIND_DIRECTORY)
@@ -186,11 +195,12 @@ int qfs_control_key_list(QfsControl *control, guint node, const char *below, con
 
 static gboolean do_read(QfsReplica *reader, gpointer data, GError **error) {
   Look *state = data;
-  return qfs_tree_read(reader, state->record, state->offset, state->size, &state->where, &state->data, error);
+  return qfs_tree_read(reader, state->record, state->offset, state->size, &state->where,
+                       &state->data, error);
 }
 
-int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset, gsize size,
-                     GBytes **out_data) {
+int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
+                     gsize size, GBytes **out_data) {
   Look state = {.key = record->key, .record = record, .offset = offset, .size = size};
   int error = look(control, node, do_read, &state);
   if (error == 0 && state.where != QFS_TREE_HERE)

@@ -32,14 +32,16 @@ static void requests(GString *out, const QfsEngineCounters *count) {
 }
 
 static const char *const opcodes[CONTROL_OPCODES] = {
-    [0] = "other",        [1] = "lookup",     [2] = "forget",      [3] = "getattr",       [4] = "setattr",
-    [5] = "readlink",     [6] = "symlink",    [8] = "mknod",       [9] = "mkdir",         [10] = "unlink",
-    [11] = "rmdir",       [12] = "rename",    [13] = "link",       [14] = "open",         [15] = "read",
-    [16] = "write",       [17] = "statfs",    [18] = "release",    [20] = "fsync",        [21] = "setxattr",
-    [22] = "getxattr",    [23] = "listxattr", [24] = "removexattr", [25] = "flush",       [26] = "init",
-    [27] = "opendir",     [28] = "readdir",   [29] = "releasedir", [30] = "fsyncdir",     [34] = "access",
-    [35] = "create",      [36] = "interrupt", [40] = "poll",       [42] = "batch_forget", [43] = "fallocate",
-    [44] = "readdirplus", [45] = "rename2",   [46] = "lseek",      [47] = "copy_file_range"};
+    [0] = "other",     [1] = "lookup",        [2] = "forget",          [3] = "getattr",
+    [4] = "setattr",   [5] = "readlink",      [6] = "symlink",         [8] = "mknod",
+    [9] = "mkdir",     [10] = "unlink",       [11] = "rmdir",          [12] = "rename",
+    [13] = "link",     [14] = "open",         [15] = "read",           [16] = "write",
+    [17] = "statfs",   [18] = "release",      [20] = "fsync",          [21] = "setxattr",
+    [22] = "getxattr", [23] = "listxattr",    [24] = "removexattr",    [25] = "flush",
+    [26] = "init",     [27] = "opendir",      [28] = "readdir",        [29] = "releasedir",
+    [30] = "fsyncdir", [34] = "access",       [35] = "create",         [36] = "interrupt",
+    [40] = "poll",     [42] = "batch_forget", [43] = "fallocate",      [44] = "readdirplus",
+    [45] = "rename2",  [46] = "lseek",        [47] = "copy_file_range"};
 
 void qfs_control_count_request(QfsControl *control, guint opcode) {
   const guint at = opcode < CONTROL_OPCODES && opcodes[opcode] != NULL ? opcode : 0;
@@ -57,7 +59,8 @@ static void kernel(GString *out, gint *requests) {
 }
 
 static void answered(GString *out, QfsOperations *operations) {
-  header(out, "operations_total", "counter", "Operations on keys that were answered; they wrap at 2^32.");
+  header(out, "operations_total", "counter",
+         "Operations on keys that were answered; they wrap at 2^32.");
   for (QfsOperation operation = QFS_OPERATION_NONE + 1; operation < QFS_OPERATIONS; operation++) {
     g_autofree char *labels = g_strdup_printf("{operation=\"%s\"}", qfs_operation_name(operation));
     sample(out, "operations_total", labels, (guint)g_atomic_int_get(&operations->count[operation]));
@@ -67,7 +70,8 @@ static void answered(GString *out, QfsOperations *operations) {
 /* Each bucket is four times as long as the one before: 16 us, ... 17 s. */
 static void durations(GString *out, QfsOperations *operations) {
   header(out, "operation_seconds", "histogram",
-         "Time from a request of the kernel to its answer; of many only some are taken, each for several.");
+         "Time from a request of the kernel to its answer; of many only some are taken, each for "
+         "several.");
   for (QfsOperation operation = QFS_OPERATION_NONE + 1; operation < QFS_OPERATIONS; operation++) {
     const char *name = qfs_operation_name(operation);
     guint64 count = 0;
@@ -75,18 +79,21 @@ static void durations(GString *out, QfsOperations *operations) {
     for (guint end_us = 16; end_us <= 1 << 24; end_us *= 4) {
       for (; qfs_operations_longest_us(bucket) < end_us; bucket++)
         count += qfs_operations_timed(operations, operation, bucket);
-      g_string_append_printf(out,
-                             "quorumfs_operation_seconds_bucket{operation=\"%s\",le=\"%u.%06u\"} %" G_GUINT64_FORMAT "\n", name,
-                             end_us / 1000000, end_us % 1000000, count);
+      g_string_append_printf(
+          out,
+          "quorumfs_operation_seconds_bucket{operation=\"%s\",le=\"%u.%06u\"} %" G_GUINT64_FORMAT
+          "\n",
+          name, end_us / 1000000, end_us % 1000000, count);
     }
     for (; bucket < QFS_OPERATION_BUCKETS; bucket++)
       count += qfs_operations_timed(operations, operation, bucket);
     const guint64 sum_us = (gsize)g_atomic_pointer_get(&operations->sum_us[operation]);
-    g_string_append_printf(out,
-                           "quorumfs_operation_seconds_bucket{operation=\"%s\",le=\"+Inf\"} %" G_GUINT64_FORMAT "\n"
-                           "quorumfs_operation_seconds_sum{operation=\"%s\"} %" G_GUINT64_FORMAT ".%06u\n"
-                           "quorumfs_operation_seconds_count{operation=\"%s\"} %" G_GUINT64_FORMAT "\n",
-                           name, count, name, sum_us / 1000000, (guint)(sum_us % 1000000), name, count);
+    g_string_append_printf(
+        out,
+        "quorumfs_operation_seconds_bucket{operation=\"%s\",le=\"+Inf\"} %" G_GUINT64_FORMAT "\n"
+        "quorumfs_operation_seconds_sum{operation=\"%s\"} %" G_GUINT64_FORMAT ".%06u\n"
+        "quorumfs_operation_seconds_count{operation=\"%s\"} %" G_GUINT64_FORMAT "\n",
+        name, count, name, sum_us / 1000000, (guint)(sum_us % 1000000), name, count);
   }
 }
 
@@ -123,7 +130,8 @@ static void work(GString *out, const QfsEngineCounters *count) {
          "Rows that were replaced by a good copy, or taken away because most holders have none.");
   sample(out, "mended_rows_total", "{kind=\"record\"}", count->repaired_records);
   sample(out, "mended_rows_total", "{kind=\"chunk\"}", count->repaired_chunks);
-  single(out, "lost_rows_total", "counter", count->lost_rows, "Bad rows for which there was no good copy.");
+  single(out, "lost_rows_total", "counter", count->lost_rows,
+         "Bad rows for which there was no good copy.");
   single(out, "replicas_set_aside_total", "counter", count->quarantined,
          "Replicas that could not be used and were kept under another name.");
   single(out, "chunks_reclaimed_total", "counter", count->chunks_reclaimed,
@@ -152,8 +160,8 @@ static void states(GString *out, const QfsEngineStatus *status) {
 
 /* `us` microseconds, told in the unit that Prometheus asks for. */
 static void seconds(GString *out, const char *name, const char *labels, guint64 us) {
-  g_string_append_printf(out, "quorumfs_%s%s %" G_GUINT64_FORMAT ".%06u\n", name, labels, us / G_USEC_PER_SEC,
-                         (guint)(us % G_USEC_PER_SEC));
+  g_string_append_printf(out, "quorumfs_%s%s %" G_GUINT64_FORMAT ".%06u\n", name, labels,
+                         us / G_USEC_PER_SEC, (guint)(us % G_USEC_PER_SEC));
 }
 
 typedef guint64 (*NodeValue)(const QfsNodeStatus *node);
@@ -210,8 +218,11 @@ static void nodes(GString *out, const QfsEngineStatus *status) {
       {"node_tombstones", "Tombstones that the node's replica holds.", tombstones, FALSE},
       {"node_chunks", "Chunks of large values that the node's replica holds.", chunks, FALSE},
       {"node_bytes", "Size of the node's replica.", bytes, FALSE},
-      {"node_disk_total_bytes", "Size of the file system that holds the replica.", disk_total, FALSE},
-      {"node_disk_free_bytes", "Free space of the file system that holds the replica; none: the node does not tell.", disk_free, FALSE},
+      {"node_disk_total_bytes", "Size of the file system that holds the replica.", disk_total,
+       FALSE},
+      {"node_disk_free_bytes",
+       "Free space of the file system that holds the replica; none: the node does not tell.",
+       disk_free, FALSE},
       {"node_answer_seconds", "Usual time from a request to the node's answer.", answer_us, TRUE},
       {"node_read_seconds", "Usual time of a direct read of the node.", read_us, TRUE},
   };
@@ -223,7 +234,8 @@ static void nodes(GString *out, const QfsEngineStatus *status) {
       if (gauges[g].value == disk_free && !control_node_reports(&status->node[i]))
         continue;
       g_autofree char *labels = g_strdup_printf("{node=\"%u\"}", i + 1);
-      (gauges[g].is_us ? seconds : sample)(out, gauges[g].name, labels, gauges[g].value(&status->node[i]));
+      (gauges[g].is_us ? seconds : sample)(out, gauges[g].name, labels,
+                                           gauges[g].value(&status->node[i]));
     }
   }
 }
@@ -237,23 +249,30 @@ char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
   single(out, "write_quorum", "gauge", status->write_quorum, "Replicas that acknowledge a write.");
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
   single(out, "health", "gauge", verdict->health,
-         "What 'quorumfs status' exits with. 0: healthy, 1: degraded, 2: all files or some cannot be written.");
-  single(out, "quorum", "gauge", status->quorum ? 1 : 0, "1: enough nodes are up for writes, which also need room.");
+         "What 'quorumfs status' exits with. 0: healthy, 1: degraded, 2: all files or some cannot "
+         "be written.");
+  single(out, "quorum", "gauge", status->quorum ? 1 : 0,
+         "1: enough nodes are up for writes, which also need room.");
   single(out, "recovering", "gauge", status->recovering ? 1 : 0, "1: the start is not finished.");
   single(out, "epoch", "gauge", status->epoch, "Number of the current epoch.");
-  single(out, "value_bytes", "gauge", status->value_bytes, "Bytes of all values, of one copy each, without holes.");
-  single(out, "size_max_bytes", "gauge", control->engine->config.size_max, "What they may come to, by the option size; 0: any.");
-  single(out, "lost_files", "gauge", status->lost_files, "Files with data of which no good copy is left.");
+  single(out, "value_bytes", "gauge", status->value_bytes,
+         "Bytes of all values, of one copy each, without holes.");
+  single(out, "size_max_bytes", "gauge", control->engine->config.size_max,
+         "What they may come to, by the option size; 0: any.");
+  single(out, "lost_files", "gauge", status->lost_files,
+         "Files with data of which no good copy is left.");
   single(out, "given_up_timestamp_seconds", "gauge", (guint64)status->given_up_ms / 1000,
-         "When nodes were given up with which data may have been lost, in seconds since 1970; 0: none, or somebody has seen it.");
+         "When nodes were given up with which data may have been lost, in seconds since 1970; 0: "
+         "none, or somebody has seen it.");
   single(out, "unsettled_versions", "gauge", status->unsettled,
          "Versions that are not yet on stable storage at all their holders.");
   single(out, "scrub_runs_total", "counter", status->scrub_runs,
          "Comparisons of all replicas that came to their end.");
   single(out, "scrub_last_timestamp_seconds", "gauge", (guint64)MAX(status->scrubbed_ms, 0) / 1000,
          "When the last scrub ended, also before the mount, in seconds since 1970; 0: none did.");
-  single(out, "scrub_period_seconds", "gauge", control->engine->config.scrub_period_s,
-         "How often all replicas are to be compared, by the option scrub_period; 0: only by command.");
+  single(
+      out, "scrub_period_seconds", "gauge", control->engine->config.scrub_period_s,
+      "How often all replicas are to be compared, by the option scrub_period; 0: only by command.");
   single(out, "reclaim_runs_total", "counter", status->chunk_gc_runs,
          "Searches for chunks that no value has which looked at all chunks.");
   requests(out, &status->count);

@@ -11,7 +11,7 @@ G_BEGIN_DECLS
 
 struct QfsControl {
   gint requests[CONTROL_OPCODES]; /* atomic */
-  gint rpc_others;                /* atomic: requests of users who neither mounted the store nor are root */
+  gint rpc_others; /* atomic: requests of users who neither mounted the store nor are root */
   QfsOperations operations;
   QfsBusiest *busiest;
   QfsEngine *engine;
@@ -26,7 +26,9 @@ struct QfsControl {
   char *(*path)(const char *key, gpointer user_data);
   QfsWatchersFind directory;
   GMutex sent_lock;
-  GQueue sent; /* sent_lock: requests of the command line that the engine has, whose directories the kernel may not know */
+  /* sent_lock: requests of the command line that the engine has, whose directories the kernel may
+   * not know */
+  GQueue sent;
 };
 
 /* Is it root, or the user who mounted the store? */
@@ -38,20 +40,22 @@ char *control_path_of(QfsControl *control, const char *key);
 /* control_status.c, control_metrics.c: the texts. `status` is borrowed. */
 char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status);
 /* with_log: it ends with the command that shows the log, for who may read that. */
-char *control_status_text(const QfsControl *control, const QfsEngineStatus *status, gboolean with_log);
+char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
+                          gboolean with_log);
 char *control_gc_text(const QfsEngineStatus *status);
 char *control_scrub_text(const QfsEngineStatus *status, gboolean verify);
 /* with_keys: the busiest keys, for who may know names. */
 char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys);
 const char *control_state_name(QfsNodeState state);
-/* Does the node answer? What a closed or failed one reported last, as the space on its disk, may be true no more. */
+/* Does the node answer? What a closed or failed one reported last, as the space on its disk, may be
+ * true no more. */
 gboolean control_node_reports(const QfsNodeStatus *node);
 char *control_node_state_text(const QfsNodeStatus *node); /* "catching-up 41%", no line end */
 
-/* control_keys.c: bytes of the value `record` as node `node` has them; 0, or as for the lookup, or ENODATA (they are at
- * other nodes), ESTALE (replaced meanwhile). */
-int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset, gsize size,
-                     GBytes **out_data);
+/* control_keys.c: bytes of the value `record` as node `node` has them; 0, or as for the lookup, or
+ * ENODATA (they are at other nodes), ESTALE (replaced meanwhile). */
+int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
+                     gsize size, GBytes **out_data);
 
 /* control_faults.c */
 typedef enum { CONTROL_DELAY, CONTROL_DROP, CONTROL_PARTITION } ControlFault;
@@ -67,7 +71,8 @@ int control_fault_write(QfsControl *control, ControlFault fault, guint node, GBy
 typedef struct ControlRpc ControlRpc;
 /* NULL: other users have CONTROL_RPC_OTHERS_MAX open already, each of which takes memory. */
 #define CONTROL_RPC_OTHERS_MAX 256
-/* Nor do they give timestamps above this: where nothing is above, a file can't be written, and its directory not renamed. */
+/* Nor do they give timestamps above this: where nothing is above, a file can't be written, and its
+ * directory not renamed. */
 #define CONTROL_TIMESTAMP_OTHERS_MAX (G_MAXUINT64 - ((guint64)1 << 32))
 ControlRpc *control_rpc_new(QfsControl *control, const QfsCaller *caller);
 /* Drops what was staged and not published. */
@@ -75,7 +80,8 @@ void control_rpc_free(ControlRpc *rpc);
 /* Takes the next bytes of the request (`data` is borrowed); `done` once, by any thread, perhaps
  * before return. */
 void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done, gpointer user_data);
-/* The path by which a request that the engine has now calls this key, newly allocated; NULL: there is none. */
+/* The path by which a request that the engine has now calls this key, newly allocated; NULL: there
+ * is none. */
 char *control_rpc_path(QfsControl *control, const char *key);
 /* What the first read is going to change, newly allocated; NULL: it was read, or will fail. */
 char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes);

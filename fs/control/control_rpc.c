@@ -9,10 +9,10 @@
  */
 #include "fs/control/control_private.h"
 
+#include "fs/kernel/paths.h"
 #include "fs/util/acl.h"
 #include "fs/util/errno_map.h"
 #include "fs/util/log.h"
-#include "fs/kernel/paths.h"
 
 #include <errno.h>
 #include <string.h>
@@ -28,12 +28,14 @@ struct ControlRpc {
 
   QfsControl *control;
   QfsCaller caller; /* owns its groups */
-  gboolean may_stage; /* the caller may change the key: asked before the store keeps bytes for it, and again in the end */
+  /* the caller may change the key: asked before the store keeps bytes for it, and again in the
+   * end */
+  gboolean may_stage;
   mode_t umask;
   GByteArray
-      *pending; /* the header, until it is complete; then bytes of the value not yet staged */
-  char *path;   /* NULL: no header so far */
-  char *key;    /* to which it leads; NULL: not known yet, or not to be found: */
+      *pending;   /* the header, until it is complete; then bytes of the value not yet staged */
+  char *path;     /* NULL: no header so far */
+  char *key;      /* to which it leads; NULL: not known yet, or not to be found: */
   QfsStatus lost; /* ... why */
   QfsRecord *dir; /* that in which it is; NULL with key */
   gboolean is_delete, has_timestamp, conditional;
@@ -56,7 +58,8 @@ struct ControlRpc {
 static void publish(ControlRpc *rpc);
 
 ControlRpc *control_rpc_new(QfsControl *control, const QfsCaller *caller) {
-  if (!control_trusts(caller) && g_atomic_int_add(&control->rpc_others, 1) >= CONTROL_RPC_OTHERS_MAX) {
+  if (!control_trusts(caller) &&
+      g_atomic_int_add(&control->rpc_others, 1) >= CONTROL_RPC_OTHERS_MAX) {
     g_atomic_int_add(&control->rpc_others, -1);
     return NULL;
   }
@@ -182,7 +185,8 @@ static int parse_header(ControlRpc *rpc, const char *line) {
   if (!rpc->is_delete && !g_ascii_string_to_unsigned(*++word, 8, 0, 0777, &umask, NULL))
     return EINVAL;
   rpc->umask = (mode_t)umask;
-  if (rpc->has_timestamp && rpc->timestamp > CONTROL_TIMESTAMP_OTHERS_MAX && !control_trusts(&rpc->caller))
+  if (rpc->has_timestamp && rpc->timestamp > CONTROL_TIMESTAMP_OTHERS_MAX &&
+      !control_trusts(&rpc->caller))
     return EPERM;
   return parse_path(rpc, *++word);
 }
@@ -218,7 +222,8 @@ static void staged(QfsRequest *request, gpointer user_data) {
 
 static QfsStatus may(const GPtrArray *above, const QfsRecord *file, const QfsRequest *request) {
   const ControlRpc *rpc = request->user_data;
-  return rpc->is_delete ? qfs_permits_delete(above, file, &rpc->caller) : qfs_permits_put(above, file, &rpc->caller);
+  return rpc->is_delete ? qfs_permits_delete(above, file, &rpc->caller)
+                        : qfs_permits_put(above, file, &rpc->caller);
 }
 
 static void stage(ControlRpc *rpc, gsize len);
@@ -235,7 +240,8 @@ static void asked(QfsRequest *request, gpointer user_data) {
     leave(rpc, error);
 }
 
-/* Chunk by chunk, so that it depends on the value alone, and not on the sizes in which it arrives. */
+/* Chunk by chunk, so that it depends on the value alone, and not on the sizes in which it
+ * arrives. */
 static guint64 add_to_digest(guint64 digest, const guint8 *bytes, gsize len) {
   for (gsize at = 0; at < len; at += QFS_CHUNK_SIZE) {
     const guint64 chain[] = {digest, qfs_digest(bytes + at, MIN(len - at, QFS_CHUNK_SIZE))};
@@ -278,9 +284,12 @@ static void take_bytes(ControlRpc *rpc) {
 }
 
 /* Does it change only what is there? */
-static gboolean needs_key(const ControlRpc *rpc) { return rpc->conditional && rpc->if_timestamp != 0; }
+static gboolean needs_key(const ControlRpc *rpc) {
+  return rpc->conditional && rpc->if_timestamp != 0;
+}
 
-static void path_found(QfsStatus status, const char *key, const QfsRecord *dir, gpointer user_data) {
+static void path_found(QfsStatus status, const char *key, const QfsRecord *dir,
+                       gpointer user_data) {
   ControlRpc *rpc = user_data;
   rpc->key = g_strdup(key);
   rpc->dir = dir != NULL ? qfs_record_ref(dir) : NULL;
@@ -308,7 +317,8 @@ void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done,
   if (error != 0 || rpc->path == NULL)
     leave(rpc, error);
   else if (rpc->key == NULL && rpc->lost == QFS_OK)
-    qfs_paths_find(rpc->control->engine, rpc->path, rpc->is_delete && !needs_key(rpc), path_found, rpc);
+    qfs_paths_find(rpc->control->engine, rpc->path, rpc->is_delete && !needs_key(rpc), path_found,
+                   rpc);
   else
     take_bytes(rpc);
 }
@@ -317,7 +327,8 @@ static char *error_text(const ControlRpc *rpc, QfsStatus status) {
   const int error = qfs_status_to_errno(status);
   const char *explanation = qfs_control_explain(error);
   if (explanation != NULL)
-    qfs_log_key(rpc->path, "%s of '%s' failed: %s", rpc->is_delete ? "delete" : "put", rpc->path, qfs_status_name(status));
+    qfs_log_key(rpc->path, "%s of '%s' failed: %s", rpc->is_delete ? "delete" : "put", rpc->path,
+                qfs_status_name(status));
   return g_strdup_printf("error %d %s\n", error, explanation != NULL ? explanation : "");
 }
 
@@ -349,7 +360,8 @@ static void published(QfsRequest *request, gpointer user_data) {
   if (perhaps_applied && !request->superseded && control->changed != NULL) {
     control->changed(rpc->key, request, control->user_data);
     if (request->record != NULL && strcmp(request->record->key, rpc->key) != 0)
-      control->changed(request->record->key, request, control->user_data); /* the file that it names */
+      /* the file that it names */
+      control->changed(request->record->key, request, control->user_data);
   }
   guint64 timestamp = request->superseded       ? request->superseded_by
                       : request->record != NULL ? request->record->timestamp
@@ -361,19 +373,22 @@ static void published(QfsRequest *request, gpointer user_data) {
   else if (error != 0)
     answer = error_text(rpc, request->status);
   else
-    answer = g_strdup_printf("%s %" G_GUINT64_FORMAT "\n", request->superseded ? "superseded" : "applied", timestamp);
+    answer = g_strdup_printf("%s %" G_GUINT64_FORMAT "\n",
+                             request->superseded ? "superseded" : "applied", timestamp);
   qfs_request_free(request);
   answer_with(rpc, answer);
 }
 
-/* What open(2) would give a new file in the directory `dir` (NULL: there is none, and the engine says so). */
+/* What open(2) would give a new file in the directory `dir` (NULL: there is none, and the engine
+ * says so). */
 static void set_created(const ControlRpc *rpc, const QfsRecord *dir, QfsRequest *request) {
   mode_t mode = S_IFREG | 0666;
   request->kind = QFS_KIND_VALUE;
   request->xattrs = qfs_acl_inherit(dir != NULL ? dir->xattrs : NULL, rpc->umask, &mode);
-  request->attr = (QfsAttr){.mode = mode,
-                            .uid = rpc->caller.uid,
-                            .gid = dir != NULL && (dir->attr.mode & S_ISGID) ? dir->attr.gid : rpc->caller.gid};
+  request->attr =
+      (QfsAttr){.mode = mode,
+                .uid = rpc->caller.uid,
+                .gid = dir != NULL && (dir->attr.mode & S_ISGID) ? dir->attr.gid : rpc->caller.gid};
   request->attr.atime_ns = request->attr.mtime_ns = request->now_ns;
   request->attr.ctime_ns = request->attr.btime_ns = request->now_ns;
 }
@@ -390,7 +405,8 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
     request->flags = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0);
   } else {
-    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
+    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE |
+                     (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
     set_created(rpc, dir, request);
     if (qfs_object_is_none(rpc->object)) {
@@ -411,7 +427,9 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
   qfs_engine_submit(rpc->control->engine, request);
 }
 
-static void publish(ControlRpc *rpc) { send_request(rpc, !rpc->is_delete && !needs_key(rpc) ? rpc->dir : NULL); }
+static void publish(ControlRpc *rpc) {
+  send_request(rpc, !rpc->is_delete && !needs_key(rpc) ? rpc->dir : NULL);
+}
 
 char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes) {
   if (!enter(rpc))

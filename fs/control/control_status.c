@@ -1,8 +1,9 @@
-/* control_status.c - what .quorumfs/status, status.json, gc, scrub, repair and nodes/I/state say. */
-#include "fs/util/build_id.h"
+/* control_status.c - what .quorumfs/status, status.json, gc, scrub, repair and nodes/I/state
+ * say. */
 #include "fs/control/control_private.h"
 #include "fs/control/control_verdict.h"
 #include "fs/control/disks.h"
+#include "fs/util/build_id.h"
 #include "fs/util/log.h"
 #include "fs/version.h"
 #include "storage/files/dying.h"
@@ -37,7 +38,9 @@ static gboolean has_progress(QfsNodeState state) {
   return state == QFS_NODE_STATE_CATCHING_UP || state == QFS_NODE_STATE_REBUILDING;
 }
 
-gboolean control_node_reports(const QfsNodeStatus *node) { return node->state == QFS_NODE_STATE_UP || has_progress(node->state); }
+gboolean control_node_reports(const QfsNodeStatus *node) {
+  return node->state == QFS_NODE_STATE_UP || has_progress(node->state);
+}
 
 char *control_node_state_text(const QfsNodeStatus *node) {
   if (has_progress(node->state))
@@ -56,15 +59,19 @@ static char *size_text(guint64 bytes) {
 #define BUSIEST_TOLD 50
 #define SINCE "since the mount: "
 
-/* Only what happened, each on a line of its own; "none found" in a healthy store. `indent`: columns before it. */
+/* Only what happened, each on a line of its own; "none found" in a healthy store. `indent`: columns
+ * before it. */
 static void append_damage_counts(GString *out, const QfsEngineCounters *count, int indent) {
   const struct {
     guint64 number;
     const char *words;
   } table[] = {
-      {count->bad_records, "bad records found"},   {count->bad_chunks, "bad chunks found"},
-      {count->repaired_records, "records mended"},   {count->repaired_chunks, "chunks mended"},
-      {count->quarantined, "replicas set aside"},    {count->rebuilt, "replicas rebuilt"},
+      {count->bad_records, "bad records found"},
+      {count->bad_chunks, "bad chunks found"},
+      {count->repaired_records, "records mended"},
+      {count->repaired_chunks, "chunks mended"},
+      {count->quarantined, "replicas set aside"},
+      {count->rebuilt, "replicas rebuilt"},
       {count->remade_directories, "lost directories made anew"},
   };
   gboolean any = FALSE;
@@ -72,7 +79,8 @@ static void append_damage_counts(GString *out, const QfsEngineCounters *count, i
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++) {
     if (table[i].number == 0)
       continue;
-    g_string_append_printf(out, "%*s%" G_GUINT64_FORMAT " %s\n", any ? indent + (int)strlen(SINCE) : 0, "", table[i].number,
+    g_string_append_printf(out, "%*s%" G_GUINT64_FORMAT " %s\n",
+                           any ? indent + (int)strlen(SINCE) : 0, "", table[i].number,
                            table[i].words);
     any = TRUE;
   }
@@ -90,7 +98,8 @@ static void append_scrub(GString *out, const QfsEngineStatus *status) {
     g_string_append(out, "idle\n");
 }
 
-/* In 80 columns: the store's own directory was told, and nobody gives -o nodeI= for what is in it. */
+/* In 80 columns: the store's own directory was told, and nobody gives -o nodeI= for what is in
+ * it. */
 static const char *place(const char *dir, const char *store) {
   if (dir == NULL || store == NULL) /* an engine without */
     return "-";
@@ -105,25 +114,28 @@ static void append_progress(GString *out, const QfsNodeStatus *node) {
   const guint64 all = chunks ? node->to_read.chunks : node->to_read.records;
   g_autofree char *left = control_time_left(node->left_s);
   if (has_progress(node->state) && all > 0)
-    g_string_append_printf(out, "      copying %s: %" G_GUINT64_FORMAT " of %" G_GUINT64_FORMAT "%s%s\n",
-                           chunks ? "chunks of long values" : "keys", read, all, left != NULL ? ", " : "",
-                           left != NULL ? left : "");
+    g_string_append_printf(out,
+                           "      copying %s: %" G_GUINT64_FORMAT " of %" G_GUINT64_FORMAT "%s%s\n",
+                           chunks ? "chunks of long values" : "keys", read, all,
+                           left != NULL ? ", " : "", left != NULL ? left : "");
 }
 
 static void append_node(GString *out, guint number, const QfsNodeStatus *node, const char *store) {
   g_autofree char *state = has_progress(node->state) ? control_node_state_text(node)
                                                      : g_strdup(control_state_name(node->state));
   g_autofree char *bytes = size_text(node->replica.bytes);
-  g_autofree char *space = control_node_reports(node) ? size_text(node->replica.disk_free) : g_strdup("-");
-  g_autofree char *lag = node->in_sync ? g_strdup_printf("%" G_GUINT64_FORMAT, node->lag) : g_strdup("-");
-  g_string_append_printf(out,
-                         "%-4u  %-15s  %-7s  %5s  %8" G_GUINT64_FORMAT "  %9s  %9s  %s\n",
-                         number, state, node->in_sync ? "yes" : "no", lag, node->replica.records, bytes, space,
-                         place(node->dir, store));
+  g_autofree char *space =
+      control_node_reports(node) ? size_text(node->replica.disk_free) : g_strdup("-");
+  g_autofree char *lag =
+      node->in_sync ? g_strdup_printf("%" G_GUINT64_FORMAT, node->lag) : g_strdup("-");
+  g_string_append_printf(out, "%-4u  %-15s  %-7s  %5s  %8" G_GUINT64_FORMAT "  %9s  %9s  %s\n",
+                         number, state, node->in_sync ? "yes" : "no", lag, node->replica.records,
+                         bytes, space, place(node->dir, store));
   append_progress(out, node);
   if (!node->in_sync && node->behind >= 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
-                           node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind, node->behind == 1 ? "" : "s");
+                           node->behind == QFS_BEHIND_MAX ? "at least " : "", node->behind,
+                           node->behind == 1 ? "" : "s");
   if (node->quarantine != NULL)
     g_string_append_printf(out, "      set aside as replica.damaged: %s\n", node->quarantine);
 }
@@ -131,7 +143,8 @@ static void append_node(GString *out, guint number, const QfsNodeStatus *node, c
 static void append_verdict(GString *out, const ControlVerdict *verdict) {
   g_string_append_printf(out, "%s: %s\n", control_health_title(verdict->health), verdict->summary);
   for (char **remedy = verdict->remedies; *remedy != NULL; remedy++)
-    g_string_append_printf(out, "%s%s\n", remedy == verdict->remedies ? "To mend: " : "         ", *remedy);
+    g_string_append_printf(out, "%s%s\n", remedy == verdict->remedies ? "To mend: " : "         ",
+                           *remedy);
   g_string_append_c(out, '\n');
 }
 
@@ -145,7 +158,8 @@ static char *ago(gint64 at_us) {
   for (gsize i = 0; i < G_N_ELEMENTS(units); i++) {
     const gint64 count = seconds / units[i].seconds;
     if (count > 0)
-      return g_strdup_printf("%" G_GINT64_FORMAT " %s%s ago", count, units[i].name, count == 1 ? "" : "s");
+      return g_strdup_printf("%" G_GINT64_FORMAT " %s%s ago", count, units[i].name,
+                             count == 1 ? "" : "s");
   }
   return g_strdup("just now");
 }
@@ -157,13 +171,16 @@ static void append_log(GString *out, const QfsControl *control) {
   g_autofree char *when = at_us != 0 ? ago(at_us) : NULL;
   g_autofree char *control_file = g_build_filename(control->mountpoint, ".quorumfs", "log", NULL);
   g_autofree char *command = qfs_log_command(control_file);
-  g_string_append_printf(out, "\nlog        %s%s\n%s%s\n", when != NULL ? "last warning " : "no warnings since the mount",
-                         when != NULL ? when : "", strlen(command) > 80 - 11 ? "" : "           ", command);
+  g_string_append_printf(out, "\nlog        %s%s\n%s%s\n",
+                         when != NULL ? "last warning " : "no warnings since the mount",
+                         when != NULL ? when : "", strlen(command) > 80 - 11 ? "" : "           ",
+                         command);
 }
 
 static void append_size(GString *out, const QfsEngineStatus *status, guint64 size_max) {
   g_autofree char *used = size_text(status->value_bytes), *limit = size_text(size_max);
-  g_string_append_printf(out, "values     %s%s%s\n", used, size_max != 0 ? " of at most " : "", size_max != 0 ? limit : "");
+  g_string_append_printf(out, "values     %s%s%s\n", used, size_max != 0 ? " of at most " : "",
+                         size_max != 0 ? limit : "");
 }
 
 static void append_numbers(GString *out, const QfsEngineStatus *status) {
@@ -171,31 +188,39 @@ static void append_numbers(GString *out, const QfsEngineStatus *status) {
   for (guint i = 0; i < status->nodes; i++)
     tombstones += status->node[i].replica.tombstones;
   g_string_append_printf(out, "unsettled  %" G_GUINT64_FORMAT "\n", status->unsettled);
-  g_string_append_printf(out, "tombstones %" G_GUINT64_FORMAT " rows, collecting %s%s\n", tombstones,
-                         status->tombstone_gc_waits_for != NULL ? "waits for "
-                         : status->tombstone_gc_running         ? "is under way"
-                                                         : "goes by age",
-                         status->tombstone_gc_waits_for != NULL ? status->tombstone_gc_waits_for : "");
+  g_string_append_printf(
+      out, "tombstones %" G_GUINT64_FORMAT " rows, collecting %s%s\n", tombstones,
+      status->tombstone_gc_waits_for != NULL ? "waits for "
+      : status->tombstone_gc_running         ? "is under way"
+                                             : "goes by age",
+      status->tombstone_gc_waits_for != NULL ? status->tombstone_gc_waits_for : "");
   g_string_append(out, "damage     ");
   append_damage_counts(out, &status->count, 11);
   g_string_append(out, "scrub      ");
   append_scrub(out, status);
   g_autofree char *scrubbed = status->scrubbed_ms != 0 ? ago(status->scrubbed_ms * 1000) : NULL;
-  g_string_append_printf(out, "           %s%s\n", scrubbed != NULL ? "the last scrub ended " : "no scrub has come to its end yet",
+  g_string_append_printf(out, "           %s%s\n",
+                         scrubbed != NULL ? "the last scrub ended "
+                                          : "no scrub has come to its end yet",
                          scrubbed != NULL ? scrubbed : "");
-  g_string_append_printf(out, "reclaimed  %" G_GUINT64_FORMAT " chunks that no value had, since the mount\n",
-                         status->count.chunks_reclaimed);
+  g_string_append_printf(
+      out, "reclaimed  %" G_GUINT64_FORMAT " chunks that no value had, since the mount\n",
+      status->count.chunks_reclaimed);
   g_string_append_printf(out, "epoch      %" G_GUINT64_FORMAT "\n", status->epoch);
-  g_string_append_printf(out, "reads      %" G_GUINT64_FORMAT " since the mount\n", status->count.gets);
+  g_string_append_printf(out, "reads      %" G_GUINT64_FORMAT " since the mount\n",
+                         status->count.gets);
   g_string_append_printf(out,
-                         "writes     %" G_GUINT64_FORMAT " puts, %" G_GUINT64_FORMAT " deletes, %" G_GUINT64_FORMAT " renames:\n"
-                         "           %" G_GUINT64_FORMAT " acknowledged, %" G_GUINT64_FORMAT " timed out, %" G_GUINT64_FORMAT
-                         " refused, since the mount\n",
-                         status->count.puts, status->count.deletes, status->count.renames, status->count.acknowledged,
-                         status->count.timed_out, status->count.refused);
+                         "writes     %" G_GUINT64_FORMAT " puts, %" G_GUINT64_FORMAT
+                         " deletes, %" G_GUINT64_FORMAT " renames:\n"
+                         "           %" G_GUINT64_FORMAT " acknowledged, %" G_GUINT64_FORMAT
+                         " timed out, %" G_GUINT64_FORMAT " refused, since the mount\n",
+                         status->count.puts, status->count.deletes, status->count.renames,
+                         status->count.acknowledged, status->count.timed_out,
+                         status->count.refused);
 }
 
-char *control_status_text(const QfsControl *control, const QfsEngineStatus *status, gboolean with_log) {
+char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
+                          gboolean with_log) {
   const char *store = control->engine->config.store;
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
   GString *out = g_string_new(NULL);
@@ -221,11 +246,12 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   g_string_append_printf(out, "quorum     %s%s\n", status->quorum ? "yes" : "NO: every write fails",
                          status->recovering ? "; start is not finished" : "");
   if (status->waits_for != NULL)
-    g_string_append_printf(out, "waits      for %s to return with what only they may have\n", status->waits_for);
+    g_string_append_printf(out, "waits      for %s to return with what only they may have\n",
+                           status->waits_for);
   append_size(out, status, control->engine->config.size_max);
   append_numbers(out, status);
-  g_string_append_printf(out, "\n%-4s  %-15s  %-7s  %5s  %8s  %9s  %9s  %s\n", "node", "state", "in-sync", "lag", "keys",
-                         "size", "free", "directory");
+  g_string_append_printf(out, "\n%-4s  %-15s  %-7s  %5s  %8s  %9s  %9s  %s\n", "node", "state",
+                         "in-sync", "lag", "keys", "size", "free", "directory");
   for (guint i = 0; i < status->nodes; i++)
     append_node(out, i + 1, &status->node[i], store);
   if (with_log)
@@ -241,11 +267,14 @@ char *control_gc_text(const QfsEngineStatus *status) {
     g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->tombstone_gc_last_ms / 1000);
     g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
     g_string_append_printf(out, "last run %s, %" G_GUINT64_FORMAT " deletes forgotten\n",
-                           text != NULL ? text : "at an unknown time", status->tombstone_gc_last_removed);
+                           text != NULL ? text : "at an unknown time",
+                           status->tombstone_gc_last_removed);
   }
-  g_string_append_printf(out, "%" G_GUINT64_FORMAT " deletes forgotten since the mount\n", status->count.tombstones_collected);
-  g_string_append_printf(out, "%" G_GUINT64_FORMAT " unused chunks of long values removed since the mount\n",
-                         status->count.chunks_reclaimed);
+  g_string_append_printf(out, "%" G_GUINT64_FORMAT " deletes forgotten since the mount\n",
+                         status->count.tombstones_collected);
+  g_string_append_printf(
+      out, "%" G_GUINT64_FORMAT " unused chunks of long values removed since the mount\n",
+      status->count.chunks_reclaimed);
   return g_string_free(out, FALSE);
 }
 
@@ -256,7 +285,8 @@ char *control_scrub_text(const QfsEngineStatus *status, gboolean verify) {
     g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->scrub_last_ms / 1000);
     g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
     g_string_append_printf(out,
-                           "last run %s (%s), %" G_GUINT64_FORMAT " damaged copies of files found, %" G_GUINT64_FORMAT
+                           "last run %s (%s), %" G_GUINT64_FORMAT
+                           " damaged copies of files found, %" G_GUINT64_FORMAT
                            " mended, %" G_GUINT64_FORMAT " without a good copy\n",
                            text != NULL ? text : "at an unknown time",
                            status->scrub_last_verified ? "scrub" : "repair", status->scrub_last_bad,
@@ -319,7 +349,8 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   json_builder_end_object(json);
 }
 
-/* Times as pairs: the longest of a bucket, and how many took no longer, and longer than the bucket before. */
+/* Times as pairs: the longest of a bucket, and how many took no longer, and longer than the bucket
+ * before. */
 static void add_operations(JsonBuilder *json, QfsOperations *operations) {
   json_builder_set_member_name(json, "operations");
   json_builder_begin_object(json);
@@ -351,9 +382,11 @@ static void add_busiest(JsonBuilder *json, QfsControl *control) {
   json_builder_begin_array(json);
   for (guint i = 0; i < MIN(keys->len, BUSIEST_TOLD); i++) {
     const QfsBusyKey *busy = g_ptr_array_index(keys, i);
-    g_auto(GStrv) names =
-        *busy->key == '/' && control->names != NULL ? control->names(busy->key, 1, control->user_data) : NULL;
-    g_autofree char *path = control_path_of(control, names != NULL && names[0] != NULL ? names[0] : busy->key);
+    g_auto(GStrv) names = *busy->key == '/' && control->names != NULL
+                              ? control->names(busy->key, 1, control->user_data)
+                              : NULL;
+    g_autofree char *path =
+        control_path_of(control, names != NULL && names[0] != NULL ? names[0] : busy->key);
     json_builder_begin_object(json);
     add_text(json, "key", *path == '\0' ? "." : path);
     json_builder_set_member_name(json, "per_second");
@@ -373,7 +406,8 @@ static void add_verdict(JsonBuilder *json, const ControlVerdict *verdict) {
   json_builder_end_array(json);
 }
 
-/* The times of each operation on one line: they are hundreds of numbers, which nobody reads. Ends the text with a line end. */
+/* The times of each operation on one line: they are hundreds of numbers, which nobody reads. Ends
+ * the text with a line end. */
 static char *fold_times(const char *text) {
   static const char name[] = "\"times_us\" : [";
   GString *out = g_string_new(NULL);

@@ -72,14 +72,18 @@ char *control_time_left(gint64 seconds) {
   static const struct {
     gint64 from, unit;
     const char *name;
-  } table[] = {{48 * 3600, 86400, "days"}, {2 * 3600, 3600, "hours"}, {120, 60, "minutes"}, {10, 1, "seconds"}};
+  } table[] = {{48 * 3600, 86400, "days"},
+               {2 * 3600, 3600, "hours"},
+               {120, 60, "minutes"},
+               {10, 1, "seconds"}};
   if (seconds < 0)
     return NULL;
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     if (seconds >= table[i].from) {
       const gint64 count = (seconds + table[i].unit / 2) / table[i].unit;
       /* Nobody believes in single seconds. */
-      return g_strdup_printf("about %" G_GINT64_FORMAT " %s left", table[i].unit == 1 ? (count + 5) / 10 * 10 : count, table[i].name);
+      return g_strdup_printf("about %" G_GINT64_FORMAT " %s left",
+                             table[i].unit == 1 ? (count + 5) / 10 * 10 : count, table[i].name);
     }
   return g_strdup("some seconds left");
 }
@@ -92,7 +96,10 @@ char *control_name_nodes(QfsNodeSet nodes) {
   GString *out = g_string_new(count == 1 ? "node " : "nodes ");
   guint told = 0;
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1, told++)
-    g_string_append_printf(out, "%s%d", told == 0 ? "" : told + 1 == count ? " and " : ", ",
+    g_string_append_printf(out, "%s%d",
+                           told == 0           ? ""
+                           : told + 1 == count ? " and "
+                                               : ", ",
                            __builtin_ctzll(rest) + 1);
   return g_string_free(out, FALSE);
 }
@@ -127,7 +134,9 @@ static void append_state(GString *out, QfsNodeSet nodes, const char *words) {
   append_clause(out, "%s %s %s", names, (nodes & (nodes - 1)) != 0 ? "are" : "is", words);
 }
 
-static const char *reason_of(const QfsNodeStatus *node) { return control_plain_reason(node->reason, node->dir); }
+static const char *reason_of(const QfsNodeStatus *node) {
+  return control_plain_reason(node->reason, node->dir);
+}
 
 static void append_failures(GString *out, const QfsEngineStatus *status) {
   for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1) {
@@ -139,7 +148,9 @@ static void append_failures(GString *out, const QfsEngineStatus *status) {
 static char *describe_nodes(const QfsEngineStatus *status) {
   GString *out = g_string_new(NULL);
   append_failures(out, status);
-  append_state(out, nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED), "down");
+  append_state(out,
+               nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED),
+               "down");
   append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "given up (evicted)");
   append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING), "starting");
   append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP), "catching up");
@@ -157,14 +168,17 @@ static guint margin_of(guint nodes, guint up, guint replicas) {
 guint control_may_fail(const QfsEngineStatus *status) {
   const QfsNodeSet up = nodes_in(status, QFS_NODE_STATE_UP);
   const guint lacking = (guint)__builtin_popcountll(status->placed & ~up);
-  return margin_of(status->nodes_in_force, (guint)__builtin_popcountll(up), status->replicas - MIN(lacking, status->replicas));
+  return margin_of(status->nodes_in_force, (guint)__builtin_popcountll(up),
+                   status->replicas - MIN(lacking, status->replicas));
 }
 
 guint control_wanted_margin(const QfsEngineStatus *status) {
   return margin_of(status->wanted_nodes, status->wanted_nodes, status->wanted_replicas);
 }
 
-static gboolean lacks_margin(const QfsEngineStatus *status) { return control_may_fail(status) < control_wanted_margin(status); }
+static gboolean lacks_margin(const QfsEngineStatus *status) {
+  return control_may_fail(status) < control_wanted_margin(status);
+}
 
 static void append_margin(GString *out, guint margin, gboolean more, gboolean is_moving) {
   if (margin == 0)
@@ -199,35 +213,44 @@ static Space space_on_disks(const QfsEngineStatus *status) {
 static Space space_in_size(const QfsEngineStatus *status) {
   if (!status->quorum || status->size_max == 0)
     return SPACE_FOR_ALL;
-  if (status->value_bytes >= status->size_max || (status->size_lacks != 0 && status->size_lacks <= SHORT_WRITE))
+  if (status->value_bytes >= status->size_max ||
+      (status->size_lacks != 0 && status->size_lacks <= SHORT_WRITE))
     return NO_SPACE;
   return status->size_lacks != 0 ? SPACE_FOR_SHORT_WRITES : SPACE_FOR_ALL;
 }
 
-static Space space_of(const QfsEngineStatus *status) { return MAX(space_on_disks(status), space_in_size(status)); }
+static Space space_of(const QfsEngineStatus *status) {
+  return MAX(space_on_disks(status), space_in_size(status));
+}
 
 /* Nodes that are there again without what only they may have had. */
 static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
-  return status->quorum ? 0 : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
-                                                    nodes_in(status, QFS_NODE_STATE_REBUILDING));
+  return status->quorum ? 0
+                        : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
+                                                nodes_in(status, QFS_NODE_STATE_REBUILDING));
 }
 
 /* Does the next mount lack what tells it of the nodes? */
 static void append_store_fault(GString *out, const QfsEngineStatus *status) {
-  const char *reason = status->store_fault != NULL ? control_plain_reason(status->store_fault, status->store_dir) : NULL;
+  const char *reason = status->store_fault != NULL
+                           ? control_plain_reason(status->store_fault, status->store_dir)
+                           : NULL;
   if (reason != NULL && strcmp(reason, MISSING) == 0)
     g_string_append(out, "; the store's directory is missing");
   else if (reason != NULL)
     g_string_append_printf(out, "; store.conf is gone, and cannot be written: %s", reason);
 }
 
-/* All nodes are there, and none has what the store held: evicting is refused. Nodes that are down may have it. */
+/* All nodes are there, and none has what the store held: evicting is refused. Nodes that are down
+ * may have it. */
 static gboolean is_all_lost(const QfsEngineStatus *status) {
   return members(status) > 0 && came_back_empty(status) == G_MAXUINT64 >> (64 - members(status));
 }
 
 /* Keys whose newest version only these nodes may have; the others are served. */
-static gboolean lacks_some(const QfsEngineStatus *status) { return status->quorum && status->waited_for != 0; }
+static gboolean lacks_some(const QfsEngineStatus *status) {
+  return status->quorum && status->waited_for != 0;
+}
 
 static void append_unserved(GString *out, const QfsEngineStatus *status) {
   if (!lacks_some(status))
@@ -249,14 +272,16 @@ static void append_loss(GString *out, const QfsEngineStatus *status) {
   g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->given_up_ms / 1000);
   g_autofree char *day = at != NULL ? g_date_time_format(at, "%F") : NULL;
   g_autofree char *names = control_name_nodes(status->given_up);
-  g_string_append_printf(out, "; files may be missing or old since %s, when %s %s given up", day != NULL ? day : "some day", names,
+  g_string_append_printf(out, "; files may be missing or old since %s, when %s %s given up",
+                         day != NULL ? day : "some day", names,
                          (status->given_up & (status->given_up - 1)) != 0 ? "were" : "was");
 }
 
 static char *summarize(const QfsEngineStatus *status, ControlHealth health, guint up) {
   const gboolean by_size = space_in_size(status) > space_on_disks(status);
   if (space_of(status) == NO_SPACE)
-    return g_strdup_printf("%s; deletes go on, and make room", by_size ? "the values take all of size=" : "the disks are full");
+    return g_strdup_printf("%s; deletes go on, and make room",
+                           by_size ? "the values take all of size=" : "the disks are full");
   if (is_all_lost(status))
     return g_strdup("the files of all nodes are lost");
   if (came_back_empty(status) != 0) {
@@ -277,18 +302,21 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   else
     g_string_append_printf(out, "all %u nodes are up", members(status));
   if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
-    g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1, status->nodes_in_force);
+    g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1,
+                           status->nodes_in_force);
   else if (health == CONTROL_CANNOT_WRITE && !lacks_some(status))
     g_string_append(out, "; the store is starting");
   else if (space_of(status) == SPACE_FOR_SHORT_WRITES)
     g_string_append_printf(out, "; %s, and long writes fail",
-                           by_size ? "the values take nearly all of size=" : "the disks are nearly full");
+                           by_size ? "the values take nearly all of size="
+                                   : "the disks are nearly full");
   else if (shared != 0)
     append_shared(out, shared);
   else if (!lacks_some(status))
     append_margin(out, control_may_fail(status), up < members(status), is_moving);
   if (status->lost_files > 0)
-    g_string_append_printf(out, "; no good copy is left of data in %u file%s", status->lost_files, status->lost_files == 1 ? "" : "s");
+    g_string_append_printf(out, "; no good copy is left of data in %u file%s", status->lost_files,
+                           status->lost_files == 1 ? "" : "s");
   append_loss(out, status);
   append_store_fault(out, status);
   return g_string_free(out, FALSE);
@@ -305,7 +333,8 @@ static void add_remedy(GPtrArray *out, const char *format, ...) {
 }
 
 /* `to_make`: the directory that is to be there. `then`: what follows by itself. */
-static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir, const char *to_make, const char *then) {
+static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
+                            const char *to_make, const char *then) {
   if (strstr(reason, "full") != NULL || strstr(reason, "quota") != NULL)
     add_remedy(out, "make room on the disk of %s; %s", dir, then);
   else if (strcmp(reason, MISSING) == 0)
@@ -318,9 +347,12 @@ static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
     add_remedy(out, "check the disk of %s: is it mounted and writable? %s", dir, then);
 }
 
-/* The process that has the node's files, such as the daemon of an earlier mount that waits for the disk; 0: none is told. */
+/* The process that has the node's files, such as the daemon of an earlier mount that waits for the
+ * disk; 0: none is told. */
 static int holder_of(const char *reason) {
-  const char *process = reason != NULL && strstr(reason, " is in use by ") != NULL ? g_strrstr(reason, "process ") : NULL;
+  const char *process = reason != NULL && strstr(reason, " is in use by ") != NULL
+                            ? g_strrstr(reason, "process ")
+                            : NULL;
   return process != NULL ? atoi(process + strlen("process ")) : 0;
 }
 
@@ -328,33 +360,42 @@ static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, in
   const char *dir = status->node[i].dir != NULL ? status->node[i].dir : "its directory";
   const int holder = holder_of(status->node[i].reason);
   if (holder > 0) {
-    add_remedy(out, "process %d still uses %s; node %d returns by itself when it has ended", holder, dir, i + 1);
+    add_remedy(out, "process %d still uses %s; node %d returns by itself when it has ended", holder,
+               dir, i + 1);
     return;
   }
-  g_autofree char *above = g_path_get_dirname(dir), *then = g_strdup_printf("node %d then returns by itself", i + 1);
+  g_autofree char *above = g_path_get_dirname(dir),
+                  *then = g_strdup_printf("node %d then returns by itself", i + 1);
   if (status->store_fault == NULL || strcmp(above, status->store_dir) != 0) /* that is told once */
     add_disk_remedy(out, reason_of(&status->node[i]), dir, above, then);
 }
 
-static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program, const char *path) {
+static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program,
+                              const char *path) {
   const char *dir = status->store_dir != NULL ? status->store_dir : "DIR";
-  g_autofree char *store = qfs_shell_word(dir), *option = qfs_options_escape("store=", dir), *word = qfs_shell_word(option);
-  add_remedy(out, "else begin anew, and restore your backup: %s umount %s && mv %s %s.lost && %s mount -c -o %s %s", program, path,
-             store, store, program, word, path);
+  g_autofree char *store = qfs_shell_word(dir), *option = qfs_options_escape("store=", dir),
+                  *word = qfs_shell_word(option);
+  add_remedy(out,
+             "else begin anew, and restore your backup: %s umount %s && mv %s %s.lost && %s mount "
+             "-c -o %s %s",
+             program, path, store, store, program, word, path);
 }
 
 #define LOST_NAMES_TOLD 3
 
-static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program, const char *path) {
+static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program,
+                            const char *path) {
   g_autoptr(GString) names = g_string_new(NULL);
   guint told = 0;
-  for (; told < LOST_NAMES_TOLD && status->lost_names != NULL && status->lost_names[told] != NULL; told++) {
+  for (; told < LOST_NAMES_TOLD && status->lost_names != NULL && status->lost_names[told] != NULL;
+       told++) {
     g_autofree char *word = qfs_shell_word(status->lost_names[told]);
     g_string_append_printf(names, "%s%s", told > 0 ? ", " : "", word);
   }
   if (told < status->lost_files)
-    g_string_append_printf(names, "%s%u %s, the lost_names of: %s status --json %s", told > 0 ? " and " : "",
-                           status->lost_files - told, told > 0 ? "more" : "files", program, path);
+    g_string_append_printf(names, "%s%u %s, the lost_names of: %s status --json %s",
+                           told > 0 ? " and " : "", status->lost_files - told,
+                           told > 0 ? "more" : "files", program, path);
   if (status->lost_files > 0)
     add_remedy(out, "restore from a backup, or delete: %s", names->str);
 }
@@ -368,12 +409,16 @@ static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
   return nodes;
 }
 
-/* The last one that was given a place of its own; when it has one, status says whether others are to follow. */
+/* The last one that was given a place of its own; when it has one, status says whether others are
+ * to follow. */
 static void add_shared_remedy(GPtrArray *out, const QfsEngineStatus *status) {
   for (QfsNodeSet rest = qfs_disks_shared(status); rest != 0;) {
     const guint node = 64 - (guint)__builtin_clzll(rest);
     if (qfs_disks_is_own(status, node)) {
-      add_remedy(out, "give node %u a disk of its own: unmount, and mount with -o node%u=DIR, where DIR is on that disk", node, node);
+      add_remedy(out,
+                 "give node %u a disk of its own: unmount, and mount with -o node%u=DIR, where DIR "
+                 "is on that disk",
+                 node, node);
       return;
     }
     rest &= ~((QfsNodeSet)1 << (node - 1));
@@ -384,25 +429,29 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   g_autoptr(GPtrArray) out = g_ptr_array_new_with_free_func(g_free);
   g_autofree char *program = qfs_shell_program();
   g_autofree char *path = qfs_shell_word(mountpoint);
-  const QfsNodeSet closed = nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED) |
+  const QfsNodeSet closed = nodes_in(status, QFS_NODE_STATE_DOWN) |
+                            nodes_in(status, QFS_NODE_STATE_CRASHED) |
                             nodes_in(status, QFS_NODE_STATE_EVICTED);
-  const QfsNodeSet newer = written_by_newer(status), failed = nodes_in(status, QFS_NODE_STATE_FAILED) & ~newer;
+  const QfsNodeSet newer = written_by_newer(status),
+                   failed = nodes_in(status, QFS_NODE_STATE_FAILED) & ~newer;
   for (QfsNodeSet rest = closed; rest != 0; rest &= rest - 1)
     add_remedy(out, "%s nodes %s %d up", program, path, __builtin_ctzll(rest) + 1);
   if (status->store_fault != NULL)
-    add_disk_remedy(out, control_plain_reason(status->store_fault, status->store_dir), status->store_dir, status->store_dir,
-                    "its files are then written again");
+    add_disk_remedy(out, control_plain_reason(status->store_fault, status->store_dir),
+                    status->store_dir, status->store_dir, "its files are then written again");
   if (newer != 0)
-    add_remedy(out, "unmount, and mount with the version of quorumfs that wrote them, or a later one");
+    add_remedy(out,
+               "unmount, and mount with the version of quorumfs that wrote them, or a later one");
   for (QfsNodeSet rest = failed; rest != 0; rest &= rest - 1)
     add_failure_remedy(out, status, __builtin_ctzll(rest));
   if (came_back_empty(status) != 0)
     add_remedy(out, "if you still have their files: unmount, put them back in place, and mount");
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
-  for (QfsNodeSet rest = is_all_lost(status) ? 0 : status->waited_for & ~newer; rest != 0; rest &= rest - 1)
-    add_remedy(out, "only if the files of node %d are lost for good: %s nodes %s %d evict", __builtin_ctzll(rest) + 1,
-               program, path, __builtin_ctzll(rest) + 1);
+  for (QfsNodeSet rest = is_all_lost(status) ? 0 : status->waited_for & ~newer; rest != 0;
+       rest &= rest - 1)
+    add_remedy(out, "only if the files of node %d are lost for good: %s nodes %s %d evict",
+               __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
     add_remedy(out, "delete keys, or unmount, and mount with a size= of more than %s", size);
@@ -412,7 +461,10 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   add_shared_remedy(out, status);
   add_lost_remedy(out, status, program, path);
   if (status->given_up != 0)
-    add_remedy(out, "restore what is missing from a backup; then this ends the message: echo seen > %s/.quorumfs/status", path);
+    add_remedy(out,
+               "restore what is missing from a backup; then this ends the message: echo seen > "
+               "%s/.quorumfs/status",
+               path);
   g_ptr_array_add(out, NULL);
   return (char **)g_ptr_array_steal(out, NULL);
 }

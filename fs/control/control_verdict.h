@@ -1,7 +1,7 @@
 /* control_verdict.h - is the store healthy, and what should its user do if not?
  *
- * Owns: the judgement that `status` begins with, for people and for monitoring. Leaves to others: the figures below it
- * (control_status.c), the exit status of `quorumfs status` (cli_status.c).
+ * Owns: the judgement that `status` begins with, for people and for monitoring. Leaves to others:
+ * the figures below it (control_status.c), the exit status of `quorumfs status` (cli_status.c).
  * Pure functions of an engine's status; any thread.
  */
 #pragma once
@@ -11,9 +11,13 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  CONTROL_HEALTHY,      /* every node is in sync */
-  CONTROL_DEGRADED,     /* all files are served but those that are damaged; fewer nodes may fail than usual, or space runs out */
-  CONTROL_CANNOT_WRITE, /* all or some files cannot be written: too few nodes are in sync, there is no space, or it starts */
+  CONTROL_HEALTHY, /* every node is in sync */
+  /* all files are served but those that are damaged; fewer nodes may fail than usual, or space runs
+   * out */
+  CONTROL_DEGRADED,
+  /* all or some files cannot be written: too few nodes are in sync, there is no space, or it
+   * starts */
+  CONTROL_CANNOT_WRITE,
 } ControlHealth;
 
 typedef struct {
@@ -22,12 +26,14 @@ typedef struct {
   char **remedies; /* what to do, the gentlest first, one line each; empty: nothing */
 } ControlVerdict;
 
-/* `mountpoint` stands in the commands that remedies name. Free the verdict with control_verdict_free. */
+/* `mountpoint` stands in the commands that remedies name. Free the verdict with
+ * control_verdict_free. */
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint);
 void control_verdict_free(ControlVerdict *verdict);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(ControlVerdict, control_verdict_free)
 
-/* "HEALTHY", "DEGRADED", "CANNOT WRITE", as people read them; and "healthy", "degraded", "cannot-write" for programs. */
+/* "HEALTHY", "DEGRADED", "CANNOT WRITE", as people read them; and "healthy", "degraded",
+ * "cannot-write" for programs. */
 const char *control_health_title(ControlHealth health);
 const char *control_health_code(ControlHealth health);
 
@@ -38,8 +44,9 @@ guint control_may_fail(const QfsEngineStatus *status);
 /* ... when all is as it was configured. */
 guint control_wanted_margin(const QfsEngineStatus *status);
 
-/* Why a node failed, in words for its user. `reason` (may be NULL) is what the log says, with paths, keys and SQLite's words, or
- * words from here, which stay. `dir` (may be NULL): the node's directory, whose name tells nothing. */
+/* Why a node failed, in words for its user. `reason` (may be NULL) is what the log says, with
+ * paths, keys and SQLite's words, or words from here, which stay. `dir` (may be NULL): the node's
+ * directory, whose name tells nothing. */
 const char *control_plain_reason(const char *reason, const char *dir);
 
 /* "about 3 minutes left", newly allocated; NULL for a negative number: it cannot be told. */

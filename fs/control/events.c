@@ -1,4 +1,5 @@
-/* events.c - see events.h. `lock` guards everything but constants; tokens are given back after it was released. */
+/* events.c - see events.h. `lock` guards everything but constants; tokens are given back after it
+ * was released. */
 #include "fs/control/events.h"
 #include "fs/util/printable.h"
 
@@ -10,23 +11,23 @@ struct QfsEvents {
   gpointer user_data;
   gsize bytes_max;
   GMutex lock;
-  char *ring;        /* byte N of the file is ring[N % bytes_max]; NULL: nothing was added yet */
-  guint64 start;     /* the oldest line that is kept begins here */
+  char *ring;    /* byte N of the file is ring[N % bytes_max]; NULL: nothing was added yet */
+  guint64 start; /* the oldest line that is kept begins here */
   guint64 size;
-  guint64 dropped;   /* lines before `start` */
-  GQueue waiting;    /* readers with a token */
+  guint64 dropped; /* lines before `start` */
+  GQueue waiting;  /* readers with a token */
 };
 
 struct QfsEventsReader {
   QfsEvents *events;
-  guint64 shift;     /* offset + shift is the place in the file, modulo 2^64 */
-  guint64 end;       /* behind what was read last */
-  guint64 seen;      /* ends of lines up to there */
-  gboolean within;   /* it is inside of a line */
-  char *gap;         /* "0 lost N\n", which it gets at the offset gap_at; or NULL */
+  guint64 shift;   /* offset + shift is the place in the file, modulo 2^64 */
+  guint64 end;     /* behind what was read last */
+  guint64 seen;    /* ends of lines up to there */
+  gboolean within; /* it is inside of a line */
+  char *gap;       /* "0 lost N\n", which it gets at the offset gap_at; or NULL */
   guint64 gap_at;
   gpointer token;
-  GList link;        /* in events->waiting while it has a token */
+  GList link; /* in events->waiting while it has a token */
 };
 
 /* ---- text ---- */
@@ -141,7 +142,8 @@ void qfs_events_add(QfsEvents *events, const QfsChange *change) {
   qfs_events_add_as(events, change, change->record->key, change->former_key);
 }
 
-void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key, const char *former_key) {
+void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
+                       const char *former_key) {
   GString *line = line_of(change, key, former_key);
   g_assert(line->len <= events->bytes_max);
   GSList *woken = NULL;
@@ -152,7 +154,8 @@ void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *k
     drop_oldest_locked(events);
   copy_in_locked(events, line->str, line->len);
   events->size += line->len;
-  for (gpointer token = take_waiting_locked(events); token != NULL; token = take_waiting_locked(events))
+  for (gpointer token = take_waiting_locked(events); token != NULL;
+       token = take_waiting_locked(events))
     woken = g_slist_prepend(woken, token);
   g_mutex_unlock(&events->lock);
   for (GSList *l = woken; l != NULL; l = l->next)

@@ -66,7 +66,9 @@ void qfs_watchers_leave(QfsWatcher *watcher) {
   g_free(watcher);
 }
 
-QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher) { return watcher->reader; }
+QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher) {
+  return watcher->reader;
+}
 
 /* The directories from that of `key` up to the root; NULL: one is not known. */
 static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer user_data) {
@@ -82,8 +84,8 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
   return above->len > 0 ? g_steal_pointer(&above) : NULL;
 }
 
-/* Reading a directory and searching it are asked for one after the other, as by ls(1): an access list may give the first to one
- * group of the caller and the second to another. */
+/* Reading a directory and searching it are asked for one after the other, as by ls(1): an access
+ * list may give the first to one group of the caller and the second to another. */
 static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
   for (guint i = 0; above != NULL && i < above->len; i++)
     if (!qfs_permits(above->pdata[i], &watcher->caller, X_OK))
@@ -91,8 +93,8 @@ static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
   return above != NULL && qfs_permits(above->pdata[0], &watcher->caller, R_OK);
 }
 
-void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to, const QfsWatchersPlace *from,
-                       QfsWatchersFind find, gpointer user_data) {
+void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
+                       const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data) {
   if (g_atomic_int_get(&watchers->count) == 0)
     return;
   const gboolean is_pair = change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK;
@@ -100,7 +102,8 @@ void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const Qfs
   g_autoptr(GPtrArray) former_above = is_pair ? find_above(from->key, find, user_data) : NULL;
   QfsChange appeared = *change, left = *change;
   appeared.kind = qfs_change_of_making(change->record->kind);
-  left.kind = change->kind == QFS_CHANGE_RENAME ? QFS_CHANGE_DELETE : QFS_CHANGE_ATTR; /* it has one more link */
+  /* it has one more link */
+  left.kind = change->kind == QFS_CHANGE_RENAME ? QFS_CHANGE_DELETE : QFS_CHANGE_ATTR;
   g_mutex_lock(&watchers->lock);
   for (GList *link = watchers->all.head; link != NULL; link = link->next) {
     const QfsWatcher *watcher = link->data;

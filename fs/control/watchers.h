@@ -1,16 +1,20 @@
-/* watchers.h - other users than the one who mounted the store read `events`: each is told of the changes that he may see.
+/* watchers.h - other users than the one who mounted the store read `events`: each is told of the
+ * changes that he may see.
  *
- * Owns: who they are, and what each may see. Leaves to others: the text of changes, and reading it (events.h).
+ * Owns: who they are, and what each may see. Leaves to others: the text of changes, and reading it
+ * (events.h).
  *
- * As with inotify(7), a watcher learns what happens from the time on at which he opened the file, and the names in a directory
- * only if he may list it: he needs to read it, and to search it and all directories above. What counts are the permissions at
- * the time of the change. Of a rename or link of which he may see one side he is told as if that were all: something was made,
- * or deleted.
+ * As with inotify(7), a watcher learns what happens from the time on at which he opened the file,
+ * and the names in a directory only if he may list it: he needs to read it, and to search it and
+ * all directories above. What counts are the permissions at the time of the change. Of a rename or
+ * link of which he may see one side he is told as if that were all: something was made, or deleted.
  *
- * The kernel knows the directories above whatever is changed through it, and `quorumfs put` and `delete` look them up before
- * they ask the daemon. Of what is in a directory that it does not know a watcher is told nothing.
+ * The kernel knows the directories above whatever is changed through it, and `quorumfs put` and
+ * `delete` look them up before they ask the daemon. Of what is in a directory that it does not know
+ * a watcher is told nothing.
  *
- * Threading: any thread; one lock, which is a leaf but for those of events.h. `find` is called without it.
+ * Threading: any thread; one lock, which is a leaf but for those of events.h. `find` is called
+ * without it.
  */
 #pragma once
 
@@ -43,7 +47,7 @@ void qfs_watchers_leave(QfsWatcher *watcher); /* accepts NULL */
 QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher);
 
 /* `to` and `from` are what qfs_events_add_as calls key and former_key. */
-void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to, const QfsWatchersPlace *from,
-                       QfsWatchersFind find, gpointer user_data);
+void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
+                       const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
 
 G_END_DECLS

@@ -58,8 +58,8 @@ static void arm_locked(QfsFs *fs) {
   qfs_timer_add(fs->timer, g_get_monotonic_time() + G_USEC_PER_SEC, due, fs);
 }
 
-/* The next one to store; NULL: none now. Those that are being changed are left for later: an explicit time must not
- * be overtaken. */
+/* The next one to store; NULL: none now. Those that are being changed are left for later: an
+ * explicit time must not be overtaken. */
 static Note *next_locked(QfsFs *fs) {
   if (fs->atimes_in_flight >= IN_FLIGHT_MAX)
     return NULL;
@@ -124,7 +124,8 @@ static gboolean is_due(const QfsInode *inode, gint64 now_ns) {
 
 void qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags) {
   gboolean wanted = qfs_inode_is_dir(inode) ? fs->atime_dirs : fs->atime_files;
-  if (!wanted || (flags & O_NOATIME) || inode->control || inode->replica || inode->record == NULL || !inode->named)
+  if (!wanted || (flags & O_NOATIME) || inode->control || inode->replica || inode->record == NULL ||
+      !inode->named)
     return;
   gint64 now_ns = qfs_fs_now_ns();
   if (!is_due(inode, now_ns))

@@ -15,7 +15,7 @@ typedef struct {
 } Slot;
 
 struct QfsBusiest {
-  GMutex lock; /* protects what follows */
+  GMutex lock;    /* protects what follows */
   gint64 base_us; /* when a request counts 1 */
   Slot slot[QFS_BUSIEST_SLOTS];
 };
@@ -94,7 +94,8 @@ GPtrArray *qfs_busiest_list(QfsBusiest *busiest, gint64 now_us) {
   GPtrArray *keys = g_ptr_array_new_with_free_func(busy_key_free);
   g_mutex_lock(&busiest->lock);
   /* A request a second counts, in the long run, the integral of 2^(-t/half) over t. */
-  const double scale = exp2(-growth(busiest, now_us)) * G_LN2 * G_USEC_PER_SEC / QFS_BUSIEST_HALF_US;
+  const double scale =
+      exp2(-growth(busiest, now_us)) * G_LN2 * G_USEC_PER_SEC / QFS_BUSIEST_HALF_US;
   for (guint i = 0; i < QFS_BUSIEST_SLOTS; i++) {
     const Slot *slot = &busiest->slot[i];
     const double per_second = (slot->count - slot->error) * scale;

@@ -1,10 +1,11 @@
 /* busiest.h - which keys are asked for most, now.
  *
- * A few slots hold the candidates. A key without a slot takes the one that counts least, and its count: so a key that has
- * more than 1/QFS_BUSIEST_SLOTS of all requests is always among them. Source: A. Metwally, D. Agrawal, A. El Abbadi, "Efficient
- * computation of frequent and top-k elements in data streams" (ICDT 2005), "Space-Saving".
- * What is past counts less, half after each QFS_BUSIEST_HALF_US. Source: G. Cormode, V. Shkapenyuk, D. Srivastava, B. Xu,
- * "Forward decay" (ICDE 2009).
+ * A few slots hold the candidates. A key without a slot takes the one that counts least, and its
+ * count: so a key that has more than 1/QFS_BUSIEST_SLOTS of all requests is always among them.
+ * Source: A. Metwally, D. Agrawal, A. El Abbadi, "Efficient computation of frequent and top-k
+ * elements in data streams" (ICDT 2005), "Space-Saving". What is past counts less, half after each
+ * QFS_BUSIEST_HALF_US. Source: G. Cormode, V. Shkapenyuk, D. Srivastava, B. Xu, "Forward decay"
+ * (ICDE 2009).
  *
  * Threading: any thread. `now_us` is the monotonic time.
  */

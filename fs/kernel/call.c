@@ -1,7 +1,7 @@
 /* call.c - see call.h. */
 #include "fs/kernel/handle.h"
-#include "fs/kernel/readers_and_truncation.h"
 #include "fs/kernel/pages.h"
+#include "fs/kernel/readers_and_truncation.h"
 
 #include <linux/fuse.h>
 #include <signal.h>
@@ -25,12 +25,14 @@ static guint64 signal_set(const int *signals, guint n) {
   return set;
 }
 
-/* Is the caller to end, or asked to, by a signal that waits for it? One that stops it or lets it go on, that it ignores, or
- * that it handles as a program handles timers, children or windows is no reason: no other filesystem's write(2) returns
- * EINTR for it, and a call made again would be done twice. */
+/* Is the caller to end, or asked to, by a signal that waits for it? One that stops it or lets it go
+ * on, that it ignores, or that it handles as a program handles timers, children or windows is no
+ * reason: no other filesystem's write(2) returns EINTR for it, and a call made again would be done
+ * twice. */
 static gboolean is_to_end(const QfsCall *call) {
   static const int asking[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
-  static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU, SIGCONT, SIGCHLD, SIGURG, SIGWINCH};
+  static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
+                                 SIGCONT, SIGCHLD, SIGURG,  SIGWINCH};
   g_autofree char *path = g_strdup_printf("/proc/%d/status", (int)call->thread);
   g_autofree char *status = NULL;
   if (call->thread == 0 || !g_file_get_contents(path, &status, NULL, NULL))
@@ -38,7 +40,8 @@ static gboolean is_to_end(const QfsCall *call) {
   const guint64 pending = signal_mask(status, "\nSigPnd:") | signal_mask(status, "\nShdPnd:");
   const guint64 quiet = signal_mask(status, "\nSigBlk:") | signal_mask(status, "\nSigIgn:") |
                         signal_set(harmless, G_N_ELEMENTS(harmless));
-  const guint64 handled = signal_mask(status, "\nSigCgt:") & ~signal_set(asking, G_N_ELEMENTS(asking));
+  const guint64 handled =
+      signal_mask(status, "\nSigCgt:") & ~signal_set(asking, G_N_ELEMENTS(asking));
   return (pending & ~quiet & ~handled) != 0;
 }
 
@@ -47,7 +50,9 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns) {
   g_autofree char *times_path = g_strdup_printf("/proc/%d/schedstat", (int)thread);
   g_autofree char *stat = NULL, *times = NULL;
   if (out_ran_ns != NULL)
-    *out_ran_ns = thread != 0 && g_file_get_contents(times_path, &times, NULL, NULL) ? g_ascii_strtoull(times, NULL, 10) : 0;
+    *out_ran_ns = thread != 0 && g_file_get_contents(times_path, &times, NULL, NULL)
+                      ? g_ascii_strtoull(times, NULL, 10)
+                      : 0;
   if (thread == 0 || !g_file_get_contents(path, &stat, NULL, NULL))
     return 0;
   const char *name_end = strrchr(stat, ')');
@@ -95,7 +100,8 @@ static void interrupt_due(gpointer data) {
 
 /* The timer has a reference. */
 static void interrupt_soon(QfsCall *call) {
-  qfs_timer_add(call->fs->timer, g_get_monotonic_time() + QFS_INTERRUPT_GRACE_US, interrupt_due, call);
+  qfs_timer_add(call->fs->timer, g_get_monotonic_time() + QFS_INTERRUPT_GRACE_US, interrupt_due,
+                call);
 }
 
 /* Called by libfuse with the request's lock held: nothing but a timer here. */
@@ -155,9 +161,10 @@ static char *key_of(const QfsCall *call) {
 static void count_answer(const QfsCall *call) {
   if (call->operation == QFS_OPERATION_NONE || (call->inode != NULL && call->inode->control))
     return;
-  const guint weight = qfs_operations_note(qfs_control_operations(call->fs->control), call->operation, call->came_us);
-  if (weight == 0 || call->operation == QFS_OPERATION_READ || call->operation == QFS_OPERATION_LIST ||
-      call->operation == QFS_OPERATION_SYNC)
+  const guint weight = qfs_operations_note(qfs_control_operations(call->fs->control),
+                                           call->operation, call->came_us);
+  if (weight == 0 || call->operation == QFS_OPERATION_READ ||
+      call->operation == QFS_OPERATION_LIST || call->operation == QFS_OPERATION_SYNC)
     return;
   g_autofree char *key = key_of(call);
   if (key != NULL)
@@ -258,8 +265,8 @@ void qfs_call_end(QfsCall *call) {
   qfs_call_unref(call);
 }
 
-/* The kernel writes back a page that was stored to before it drops it, and that may fail, too. So a WRITE through the page cache
- * drops only its own. */
+/* The kernel writes back a page that was stored to before it drops it, and that may fail, too. So a
+ * WRITE through the page cache drops only its own. */
 static void drop_pages(const QfsCall *call) {
   if (call->from_pages)
     qfs_notify_range(call->fs->notify, call->inode->ino, call->offset, call->size);
@@ -319,8 +326,8 @@ void qfs_call_reply_status(QfsCall *call, const char *what, QfsStatus status) {
 
 /* --- the engine --- */
 
-/* An answer that comes while the file's name changes may be about the file that takes the name: the call waits for the end of
- * that, and asks again (inode.h I4). Takes the lock. */
+/* An answer that comes while the file's name changes may be about the file that takes the name: the
+ * call waits for the end of that, and asks again (inode.h I4). Takes the lock. */
 static gboolean name_is_changing(QfsCall *call, const QfsRequest *answer) {
   QfsFs *fs = call->fs;
   if (answer->type != QFS_REQUEST_GET || call->run == NULL)
@@ -407,7 +414,9 @@ gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target) 
     call->holding = TRUE;
   }
   g_assert(call->inode == inode && call->target == target);
-  QfsInode *busy = inode->mutations > 0 ? inode : target != NULL && target->mutations > 0 ? target : NULL;
+  QfsInode *busy = inode->mutations > 0                      ? inode
+                   : target != NULL && target->mutations > 0 ? target
+                                                             : NULL;
   if (busy != NULL) {
     qfs_call_park_locked(call, busy, 0);
     g_mutex_unlock(&call->fs->lock);
@@ -434,7 +443,8 @@ gboolean qfs_calls_are_of(QfsFs *fs, pid_t thread) {
   gboolean found = FALSE;
   g_mutex_lock(&fs->calls_lock);
   for (const GList *l = fs->calls.head; l != NULL && !found; l = l->next)
-    found = ((const QfsCall *)l->data)->thread == thread && g_atomic_int_get(&((QfsCall *)l->data)->answered) == 0;
+    found = ((const QfsCall *)l->data)->thread == thread &&
+            g_atomic_int_get(&((QfsCall *)l->data)->answered) == 0;
   g_mutex_unlock(&fs->calls_lock);
   return found;
 }

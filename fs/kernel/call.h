@@ -10,9 +10,9 @@
  *       what it changed is then dropped from the kernel's caches, which took the call for
  *       failed.
  *
- * A signal that ends the caller, or asks it to (SIGINT, SIGTERM, SIGQUIT, SIGHUP), answers a call with EINTR when it
- * waited QFS_INTERRUPT_GRACE_US longer. What else a program handles (SIGALRM, SIGCHLD), and being stopped (Ctrl-Z), leaves
- * it its own answer.
+ * A signal that ends the caller, or asks it to (SIGINT, SIGTERM, SIGQUIT, SIGHUP), answers a call
+ * with EINTR when it waited QFS_INTERRUPT_GRACE_US longer. What else a program handles (SIGALRM,
+ * SIGCHLD), and being stopped (Ctrl-Z), leaves it its own answer.
  *
  * Threading: a call is run by one thread at a time.
  */
@@ -37,13 +37,13 @@ struct QfsCall {
   QfsCallDone done;
   uid_t uid;
   gid_t gid;
-  pid_t thread; /* the caller's; 0: of another PID namespace */
-  mode_t umask;     /* of who creates something */
-  gboolean mutates; /* C3 */
+  pid_t thread;           /* the caller's; 0: of another PID namespace */
+  mode_t umask;           /* of who creates something */
+  gboolean mutates;       /* C3 */
   QfsOperation operation; /* what it is counted as */
   gint64 came_us;
-  guint64 generation;   /* fs->generation at the last submission */
-  guint64 validity;    /* OPEN: qfs_engine_validity before the engine was asked */
+  guint64 generation; /* fs->generation at the last submission */
+  guint64 validity;   /* OPEN: qfs_engine_validity before the engine was asked */
 
   /* Parking; fs->lock. */
   QfsInode *parked_on;
@@ -69,11 +69,11 @@ struct QfsCall {
   guint mask;
   guint attempts;
   QfsAttr attr;
-  GBytes *xattrs;     /* of what is created; NULL: none */
-  gboolean got_group; /* who sets an access list is in the file's group */
-  gboolean blocks;    /* SETATTR: the inode's list of attributes changes, too */
+  GBytes *xattrs;      /* of what is created; NULL: none */
+  gboolean got_group;  /* who sets an access list is in the file's group */
+  gboolean blocks;     /* SETATTR: the inode's list of attributes changes, too */
   gboolean has_handle; /* GETATTR: of an open file, as lseek(2) asks */
-  gboolean cuts;      /* SETATTR, OPEN: the file becomes shorter (pages.h P3) */
+  gboolean cuts;       /* SETATTR, OPEN: the file becomes shorter (pages.h P3) */
   GBytes *data;
   QfsRecord *pin; /* an engine pin is held on its object */
   gboolean got;
@@ -82,14 +82,16 @@ struct QfsCall {
   gboolean follows;   /* OPEN: the kernel takes it for one of another inode (former.h O2) */
   gboolean pinned;    /* READ of the handle's pinned version */
   gboolean replacing; /* WRITE that is the handle's REPLACE */
-  gboolean from_pages; /* WRITE through the page cache: if it fails, its pages are dropped (pages.h) */
+  /* WRITE through the page cache: if it fails, its pages are dropped (pages.h) */
+  gboolean from_pages;
 };
 
-/* The letter of its state in /proc (R: it runs, or wants a processor), or 0: it is gone, or unknown. *out_ran_ns (may be NULL): the
- * processor time that it had; 0: unknown. */
+/* The letter of its state in /proc (R: it runs, or wants a processor), or 0: it is gone, or
+ * unknown. *out_ran_ns (may be NULL): the processor time that it had; 0: unknown. */
 char qfs_thread_state(pid_t thread, guint64 *out_ran_ns);
-/* Has the thread gone on since it was answered, so that the kernel has done with the answer? To be asked again and again, at first
- * with *ran_ns 0: who only wants a processor has not. After QFS_GOES_ON_MAX_US it is taken to have. */
+/* Has the thread gone on since it was answered, so that the kernel has done with the answer? To be
+ * asked again and again, at first with *ran_ns 0: who only wants a processor has not. After
+ * QFS_GOES_ON_MAX_US it is taken to have. */
 gboolean qfs_thread_went_on(pid_t thread, guint64 *ran_ns);
 #define QFS_GOES_ON_MAX_US (2 * G_USEC_PER_SEC)
 /* Are they of one process, or one and the same? */
@@ -126,11 +128,13 @@ void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest 
  * the caller unlocks and returns. */
 void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
 
-/* `inode`, and `target` if it is not NULL, become the call's and blocked (inode.h I4), and the call waits until what is
- * under way there has ended: then what it asks of the engine comes after all that. Lock held. FALSE: held still; the
- * answer of what is submitted now is to lower `blocked` again. TRUE: released, the call is parked and runs again. */
+/* `inode`, and `target` if it is not NULL, become the call's and blocked (inode.h I4), and the call
+ * waits until what is under way there has ended: then what it asks of the engine comes after all
+ * that. Lock held. FALSE: held still; the answer of what is submitted now is to lower `blocked`
+ * again. TRUE: released, the call is parked and runs again. */
 gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target);
-/* Gives up, or takes back what qfs_call_hold_unlock did. The lock is held; run the result after unlocking. */
+/* Gives up, or takes back what qfs_call_hold_unlock did. The lock is held; run the result after
+ * unlocking. */
 GSList *qfs_call_let_go_locked(QfsCall *call);
 
 /* Is one of this thread under way? */

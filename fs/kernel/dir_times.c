@@ -1,6 +1,7 @@
-/* dir_times.c - times of directories: shown at once from memory, and stored within a second, so that making a file costs one put. */
-#include "fs/kernel/inode.h"
+/* dir_times.c - times of directories: shown at once from memory, and stored within a second, so
+ * that making a file costs one put. */
 #include "fs/kernel/call.h"
+#include "fs/kernel/inode.h"
 
 typedef struct {
   QfsFs *fs;
@@ -36,7 +37,8 @@ void qfs_fs_store_dir_times(QfsFs *fs) {
   QfsInode *dir;
   while ((dir = g_queue_pop_head(&dirs)) != NULL) {
     dir->times_dirty = FALSE;
-    gboolean later = dir->mutations > 0 || dir->blocked > 0; /* an explicit time must not be overtaken */
+    /* an explicit time must not be overtaken */
+    gboolean later = dir->mutations > 0 || dir->blocked > 0;
     if (later && !g_atomic_int_get(&fs->closing))
       qfs_inode_times_dirty_locked(fs, dir);
     if (!dir->named || dir->times_ns == 0 || dir->times_dirty) {

@@ -1,10 +1,11 @@
 /* direct_map.c - see direct_map.h.
  *
- * A reader beside a replacing writer reads past the page cache, pinned to one version. The kernel maps such a file
- * MAP_SHARED only where the answer to INIT has FUSE_DIRECT_IO_ALLOW_MMAP, and libfuse before 3.17 cannot ask for that. There
- * the session's writes come through here, and the flag is put into that answer: the first one to a request, as the
- * kernel sends nothing else before it has it. A fill of mapped pages is no read(2): it gets the newest version, as that
- * of a private mapping does (handle.h H3), and pages are dropped by what changes.
+ * A reader beside a replacing writer reads past the page cache, pinned to one version. The kernel
+ * maps such a file MAP_SHARED only where the answer to INIT has FUSE_DIRECT_IO_ALLOW_MMAP, and
+ * libfuse before 3.17 cannot ask for that. There the session's writes come through here, and the
+ * flag is put into that answer: the first one to a request, as the kernel sends nothing else before
+ * it has it. A fill of mapped pages is no read(2): it gets the newest version, as that of a private
+ * mapping does (handle.h H3), and pages are dropped by what changes.
  */
 #include "fs/kernel/direct_map.h"
 
@@ -33,7 +34,9 @@ static ssize_t write_answer(int fd, struct iovec *iov, int count, void *user_dat
   return writev(fd, iov, count);
 }
 
-static ssize_t read_request(int fd, void *buffer, size_t len, void *user_data) { return read(fd, buffer, len); }
+static ssize_t read_request(int fd, void *buffer, size_t len, void *user_data) {
+  return read(fd, buffer, len);
+}
 
 gboolean qfs_direct_map_allow(struct fuse_session *se) {
   if (QFS_CAP_DIRECT_MAP != 0)

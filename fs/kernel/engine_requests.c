@@ -1,4 +1,5 @@
-/* engine_requests.c - requests to the engine, and what all operations share: the time, whether writes are possible, messages. */
+/* engine_requests.c - requests to the engine, and what all operations share: the time, whether
+ * writes are possible, messages. */
 #include "fs/kernel/fs_private.h"
 #include "fs/kernel/paths.h"
 #include "fs/util/log.h"

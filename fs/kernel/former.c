@@ -1,8 +1,8 @@
 /* former.c - see former.h. */
 #include "fs/kernel/former.h"
-#include "fs/kernel/readers_and_truncation.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/paths.h"
+#include "fs/kernel/readers_and_truncation.h"
 
 #define ATTEMPTS_MAX 8
 
@@ -17,8 +17,8 @@ static void last_found(QfsCall *call, QfsRequest *request) {
 }
 
 gboolean qfs_former_get_first_unlock(QfsCall *call, QfsInode *inode) {
-  if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL || inode->known != QFS_KNOWN_NOTHING ||
-      call->attempts++ >= ATTEMPTS_MAX)
+  if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL ||
+      inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   g_mutex_unlock(&call->fs->lock);
@@ -62,8 +62,10 @@ void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode) {
     dir->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
 }
 
-gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish, GBytes *xattrs) {
-  if (inode->key != NULL || inode->record == NULL || ((mask & QFS_ATTR_SIZE) != 0 && !g_queue_is_empty(&inode->handles)))
+gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+                                  GBytes *xattrs) {
+  if (inode->key != NULL || inode->record == NULL ||
+      ((mask & QFS_ATTR_SIZE) != 0 && !g_queue_is_empty(&inode->handles)))
     return FALSE;
   QfsRecord *changed = qfs_record_copy(inode->record);
   qfs_attr_change(&changed->attr, mask, wish);
@@ -95,13 +97,16 @@ static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode
 static void name_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
-    qfs_call_reply_status(call, "write", request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
+    qfs_call_reply_status(call, "write",
+                          request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
     return;
   }
   GSList *pins = NULL, *woken = NULL;
   g_mutex_lock(&fs->lock);
-  QfsInode *inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
-  gboolean ok = S_ISREG(inode->mode) && (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
+  QfsInode *inode =
+      qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
+  gboolean ok = S_ISREG(inode->mode) &&
+                (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
   if (ok) {
     woken = qfs_meeting_leave_locked(call);
     call->follows = call->handle == NULL;
@@ -124,7 +129,8 @@ gboolean qfs_former_follow_unlock(QfsCall *call) {
   if (inode->key != NULL || inode->record == NULL || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
   if (qfs_key_is_in(inode->record->key, QFS_ORPHAN_DIR))
-    return FALSE; /* what was kept of it is being removed, and who would write there finds nothing */
+    /* what was kept of it is being removed, and who would write there finds nothing */
+    return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->record->key, NULL, NULL);
   g_mutex_unlock(&call->fs->lock);
   qfs_call_submit(call, request, name_found);

@@ -16,8 +16,8 @@
 #define FUSE_USE_VERSION 314
 
 #include "fs/control/control.h"
-#include "fs/util/errno_map.h"
 #include "fs/fs.h"
+#include "fs/util/errno_map.h"
 
 #include <errno.h>
 #include <fuse_lowlevel.h>
@@ -38,11 +38,13 @@ typedef struct QfsMove QfsMove;
 #define QFS_ORPHAN_DIR "/orphan"
 /* Caches are dropped by what changes, never by age. */
 #define QFS_CACHE_SECONDS 3600.0
-/* readers_and_truncation.h: how long an open waits for readers or for `>` until it looks at them, ... */
+/* readers_and_truncation.h: how long an open waits for readers or for `>` until it looks at them,
+ * ... */
 #define QFS_OPEN_WAIT_US 20000
 /* ... and at most. */
 #define QFS_OPEN_WAIT_MAX_US G_USEC_PER_SEC
-/* Readers, and creators of a file that is empty so far, are not passed by before they paused for so long. */
+/* Readers, and creators of a file that is empty so far, are not passed by before they paused for so
+ * long. */
 #define QFS_ACTIVE_US 100000
 /* How long the version before a `>` is kept for who opens the file. */
 #define QFS_BEFORE_US (10 * G_USEC_PER_SEC)
@@ -75,30 +77,32 @@ struct QfsFs {
   gint64 mounted_ns;
 
   GMutex lock;
-  GHashTable *by_ino;    /* lock: fuse_ino_t -> QfsInode */
-  GHashTable *by_key;    /* lock: key -> QfsInode that has that name now */
-  GHashTable *by_link;   /* lock: name -> QfsInode with a key of its own to which it leads: names.h */
+  GHashTable *by_ino;  /* lock: fuse_ino_t -> QfsInode */
+  GHashTable *by_key;  /* lock: key -> QfsInode that has that name now */
+  GHashTable *by_link; /* lock: name -> QfsInode with a key of its own to which it leads: names.h */
   GHashTable *by_number; /* lock: number -> QfsInode of a directory: paths.h */
   guint64 next_ino;      /* lock */
   guint64 next_orphan;   /* lock */
-  guint64 generation;       /* lock: raised when a record may have changed behind an answer under way */
+  guint64 generation;   /* lock: raised when a record may have changed behind an answer under way */
   gint64 last_birth_ns; /* lock: birth times are unique */
   GQueue pending;       /* lock: of QfsInode: created, not yet published */
   gboolean creations_armed; /* lock: a timer looks for those that stay empty */
-  GQueue dirty_dirs; /* lock: directories whose times are not yet stored; each holds a reference */
-  GQueue crowd;         /* lock: of QfsInode: files that the kernel knows, by age (name_limit.h) */
-  guint cached_names;   /* constant: how many of them it may know */
+  GQueue dirty_dirs;  /* lock: directories whose times are not yet stored; each holds a reference */
+  GQueue crowd;       /* lock: of QfsInode: files that the kernel knows, by age (name_limit.h) */
+  guint cached_names; /* constant: how many of them it may know */
   gboolean flush_armed; /* lock: the timer that stores them runs */
   gboolean root_stored; /* lock */
-  GQueue read_inodes;   /* lock: of QfsInode whose atime is not yet stored (atime.h); each holds a reference */
+  /* lock: of QfsInode whose atime is not yet stored (atime.h); each holds a reference */
+  GQueue read_inodes;
   guint atimes_in_flight;           /* lock */
   gboolean atimes_armed;            /* lock: the timer that stores them runs */
   gint64 atimes_until_us;           /* constant once closing */
   gboolean atime_files, atime_dirs; /* constant */
-  GQueue dir_handles;   /* lock: open directories */
-  GQueue befores;       /* lock: of QfsHandle: those with a `before`, by begun_us (readers_and_truncation.h) */
+  GQueue dir_handles;               /* lock: open directories */
+  /* lock: of QfsHandle: those with a `before`, by begun_us (readers_and_truncation.h) */
+  GQueue befores;
   gboolean befores_armed; /* lock: the timer that gives them up runs */
-  QfsInode *root;       /* constant */
+  QfsInode *root;         /* constant */
 
   GMutex calls_lock;
   GQueue calls; /* calls_lock: every QfsCall alive */
@@ -117,15 +121,19 @@ gint64 qfs_fs_now_ns(void);
 /* As now, but never the same twice. Takes no lock: lock held by the caller. */
 gint64 qfs_fs_birth_ns_locked(QfsFs *fs);
 
-/* Submits; `request->done` must end with qfs_fs_request_end, its last touch of fs. Fills now_ns if it is 0. */
+/* Submits; `request->done` must end with qfs_fs_request_end, its last touch of fs. Fills now_ns if
+ * it is 0. */
 void qfs_fs_submit(QfsFs *fs, QfsRequest *request);
 void qfs_fs_request_end(QfsFs *fs, QfsRequest *request);
 
 /* Are writes possible? Remembers a yes for 10 ms, never a no. */
 gboolean qfs_fs_may_write(QfsFs *fs);
-/* So many disks are full, or nearly, that a write may be refused: a new file is then stored by its open(2), since a shell does not
- * look at what close(2) returns. As of the last qfs_fs_may_write. (There is always space to empty a file that was there.) */
-static inline gboolean qfs_fs_is_tight(QfsFs *fs) { return g_atomic_int_get(&fs->is_tight); }
+/* So many disks are full, or nearly, that a write may be refused: a new file is then stored by its
+ * open(2), since a shell does not look at what close(2) returns. As of the last qfs_fs_may_write.
+ * (There is always space to empty a file that was there.) */
+static inline gboolean qfs_fs_is_tight(QfsFs *fs) {
+  return g_atomic_int_get(&fs->is_tight);
+}
 
 /* One line for a request that the store could not carry out; few per second. Statuses that are an
  * ordinary answer (QFS_NOT_FOUND ...) are not logged. */
@@ -157,16 +165,19 @@ void qfs_dir_handles_free(QfsFs *fs); /* those that the kernel will not release 
 QfsSession *qfs_session_new(QfsFs *fs);
 int qfs_session_run(QfsSession *session);
 void qfs_session_stop(QfsSession *session); /* async-signal-safe */
-gboolean qfs_session_is_held_up(QfsSession *session); /* after run: disks keep threads of it, which will use the QfsFs */
+/* after run: disks keep threads of it, which will use the QfsFs */
+gboolean qfs_session_is_held_up(QfsSession *session);
 void qfs_session_free(QfsSession *session);
-/* For a request that the calling thread is about to submit. All, if it serves a request of the kernel and no others wait
- * for it; while others do it batches. */
+/* For a request that the calling thread is about to submit. All, if it serves a request of the
+ * kernel and no others wait for it; while others do it batches. */
 QfsInline qfs_session_runs_inline(void);
-/* When the request that the calling thread serves came; *out_opcode (may be NULL): FUSE's, of what it is. */
+/* When the request that the calling thread serves came; *out_opcode (may be NULL): FUSE's, of what
+ * it is. */
 gint64 qfs_session_request(guint *out_opcode);
 /* Was every request read from the kernel that was sent until then, which is past? */
 gboolean qfs_session_has_read(QfsSession *session, gint64 until_us);
-/* The calling thread has answered its request and goes on working: another one may listen at once. */
+/* The calling thread has answered its request and goes on working: another one may listen at
+ * once. */
 void qfs_session_hand_over(void);
 /* The bytes of a WRITE being processed by this thread: large ones are taken over with the thread's
  * receive buffer, small ones copied. */

@@ -1,6 +1,6 @@
 /* handle.c - see handle.h. */
-#include "fs/kernel/readers_and_truncation.h"
 #include "fs/kernel/pages.h"
+#include "fs/kernel/readers_and_truncation.h"
 
 #include <fcntl.h>
 
@@ -93,7 +93,7 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->named || inode->control || inode->key == NULL || *inode->key != '/')
     return NULL;
   if (inode->nlookup > 0 && !g_atomic_int_get(&fs->closing))
-    return NULL; /* an OPEN may be on its way, or O_PATH lead here */
+    return NULL;             /* an OPEN may be on its way, or O_PATH lead here */
   char *orphan = inode->key; /* nobody can write to it any more */
   inode->key = NULL;
   return orphan;
@@ -156,7 +156,8 @@ GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, G
     QfsHandle *handle = l->data;
     if (handle->pinned && (handle->pin != NULL ? handle->pin->timestamp : 0) < since)
       continue; /* it reads the value before */
-    if (handle->pin != NULL && record != NULL && qfs_object_equal(handle->pin->object, record->object)) {
+    if (handle->pin != NULL && record != NULL &&
+        qfs_object_equal(handle->pin->object, record->object)) {
       qfs_record_unref(handle->pin); /* the object stays pinned */
       handle->pin = qfs_record_ref(record);
     } else {
@@ -175,7 +176,8 @@ gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
   if (record == old)
     return FALSE;
   call->pin = record != NULL ? qfs_record_ref(record) : NULL;
-  if ((old == NULL || qfs_object_is_none(old->object)) && (record == NULL || qfs_object_is_none(record->object))) {
+  if ((old == NULL || qfs_object_is_none(old->object)) &&
+      (record == NULL || qfs_object_is_none(record->object))) {
     qfs_record_unref(old);
     return FALSE;
   }
@@ -330,7 +332,8 @@ static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *clos
 static gboolean stays_empty_locked(QfsInode *inode) {
   const QfsHandle *handle = g_queue_peek_head(&inode->handles);
   return inode->pending && inode->blocked == 0 && inode->mutations == 0 && handle != NULL &&
-         handle->active_us <= g_get_monotonic_time() - QFS_CREATION_US && qfs_inode_owes_locked(inode);
+         handle->active_us <= g_get_monotonic_time() - QFS_CREATION_US &&
+         qfs_inode_owes_locked(inode);
 }
 
 static void creations_due(gpointer data) {
@@ -375,7 +378,8 @@ gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish
     g_mutex_unlock(&call->fs->lock);
     return TRUE;
   }
-  if ((what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending)) && qfs_inode_owes_locked(inode)) {
+  if ((what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending)) &&
+      qfs_inode_owes_locked(inode)) {
     start_publication_unlock(call->fs, inode, NULL, call);
     return TRUE;
   }

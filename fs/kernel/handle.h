@@ -1,20 +1,22 @@
-/* handle.h - open files: what an open writer owes, versions pinned by readers, publication. Who waits for whom at open:
- * readers_and_truncation.h.
+/* handle.h - open files: what an open writer owes, versions pinned by readers, publication. Who
+ * waits for whom at open: readers_and_truncation.h.
  *
  * Invariants
  *   H1. A handle that opened with O_TRUNC, or created the file, `owes` a publication until some
  *       write carried it: its own first WRITE, anybody else's WRITE (which then replaces, as
- *       truncation came before it), an operation on its bytes (truncate, fallocate, its fsync), or RELEASE. A created
- *       file is also published by an operation that needs it to be there: a change of attributes or names, an O_RDWR
- *       open, the fsync of its directory. These leave a truncation owed: nobody may find the file empty for a chmod.
- *       A newer version from elsewhere (rpc), and a first WRITE that failed, cancel the debt.
- *   H2. A `replacing` handle's next WRITE is a REPLACE; later ones write in place. So is the first one of several that replace
- *       at the same time: the value is that of one of them. But who changes the file in place (appends, writes, truncates,
- *       allocates) after the truncation was published is not undone by it: then the handle writes in place, too.
- *   H3. Only read(2) by a `pinned` handle sees the pinned version; a page fill (a READ without
- *       lock owner: mmap, page cache) always gets the newest, so cached pages never hold an old
- *       version on purpose. Its first read(2) pins anew what who opens the file then
- *       would get. The pin ends when its sequential pass reached the end, reads elsewhere, or pauses for QFS_PIN_US.
+ *       truncation came before it), an operation on its bytes (truncate, fallocate, its fsync), or
+ *       RELEASE. A created file is also published by an operation that needs it to be there: a
+ *       change of attributes or names, an O_RDWR open, the fsync of its directory. These leave a
+ *       truncation owed: nobody may find the file empty for a chmod. A newer version from elsewhere
+ *       (rpc), and a first WRITE that failed, cancel the debt.
+ *   H2. A `replacing` handle's next WRITE is a REPLACE; later ones write in place. So is the first
+ *       one of several that replace at the same time: the value is that of one of them. But who
+ *       changes the file in place (appends, writes, truncates, allocates) after the truncation was
+ *       published is not undone by it: then the handle writes in place, too.
+ *   H3. Only read(2) by a `pinned` handle sees the pinned version; a page fill (a READ without lock
+ *       owner: mmap, page cache) always gets the newest, so cached pages never hold an old version
+ *       on purpose. Its first read(2) pins anew what who opens the file then would get. The pin
+ *       ends when its sequential pass reached the end, reads elsewhere, or pauses for QFS_PIN_US.
  *
  * Threading: fields by fs->lock; functions as named.
  */
@@ -42,26 +44,31 @@ struct QfsHandle {
   guint refs;              /* the kernel's and those of calls */
   GList link;              /* in inode->handles until closed */
 
-  gboolean owes;        /* H1 */
-  gint64 emptied_ns;    /* wall clock of its open with O_TRUNC, which is the file's mtime until something is written; 0: none */
+  gboolean owes; /* H1 */
+  /* wall clock of its open with O_TRUNC, which is the file's mtime until something is written; 0:
+   * none */
+  gint64 emptied_ns;
   gboolean keeps_setid; /* ... which leaves set-id bits alone: root opened it */
   gboolean replacing;   /* H2 */
   gboolean first_write; /* the REPLACE is under way */
-  guint64 base;         /* timestamp of the newest version when its REPLACE was sent; 0: there was none */
-  guint64 begun;        /* timestamp of what its REPLACE made; 0: none did */
-  gboolean failed;      /* the last REPLACE failed: the old value stays */
-  gboolean closed;      /* its RELEASE was read */
-  gboolean announced;   /* ... and inode->blocked is held for its publication */
+  guint64 base;  /* timestamp of the newest version when its REPLACE was sent; 0: there was none */
+  guint64 begun; /* timestamp of what its REPLACE made; 0: none did */
+  gboolean failed;    /* the last REPLACE failed: the old value stays */
+  gboolean closed;    /* its RELEASE was read */
+  gboolean announced; /* ... and inode->blocked is held for its publication */
 
   /* readers_and_truncation.h */
-  gboolean kept;        /* M2: it stays open */
-  gboolean paused;      /* nobody waits for it until it writes */
-  gint64 active_us;     /* its open, or its last READ by way of the page cache, or WRITE */
-  gint64 slept_us;      /* since when its thread has been seen asleep since then; 0: it was not */
-  guint64 ran_ns;       /* processor time that its thread had had when it was looked at first since then; 0: it was not */
-  QfsRecord *before;    /* M3: what its REPLACE has replaced, whole; an engine pin is held on its object. NULL: none is known */
-  gint64 begun_us;      /* ... when it did */
-  GList before_link;    /* ... in fs->befores */
+  gboolean kept;    /* M2: it stays open */
+  gboolean paused;  /* nobody waits for it until it writes */
+  gint64 active_us; /* its open, or its last READ by way of the page cache, or WRITE */
+  gint64 slept_us;  /* since when its thread has been seen asleep since then; 0: it was not */
+  /* processor time that its thread had had when it was looked at first since then; 0: it was not */
+  guint64 ran_ns;
+  /* M3: what its REPLACE has replaced, whole; an engine pin is held on its object. NULL: none is
+   *     known */
+  QfsRecord *before;
+  gint64 begun_us;   /* ... when it did */
+  GList before_link; /* ... in fs->befores */
 
   guint64 fills_at_open; /* pages.h: of a replacing writer */
 
@@ -99,30 +106,32 @@ void qfs_inode_clear_debts_locked(QfsInode *inode);
 
 /* Ends the pinning of one handle; the result is to be given to qfs_fs_drop_pins after unlocking. */
 GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins);
-/* The file was changed in place, which all are to see who read a version since `since` (0: all): pinned is what it is now, or
- * nothing where its bytes are elsewhere. */
+/* The file was changed in place, which all are to see who read a version since `since` (0: all):
+ * pinned is what it is now, or nothing where its bytes are elsewhere. */
 GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, GSList *pins);
-/* `record` (NULL: none) becomes call->pin, without the lock if its object has to be pinned; then everything is looked at again.
- * Lock held. FALSE: held still, go on. TRUE: released, and the call runs again. */
+/* `record` (NULL: none) becomes call->pin, without the lock if its object has to be pinned; then
+ * everything is looked at again. Lock held. FALSE: held still, go on. TRUE: released, and the call
+ * runs again. */
 gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record);
 void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
 
-/* After a request on it ended, or the kernel forgot it: what nobody has open any more is given up (a creation), or, once it is
- * forgotten, returned as the hidden key to remove. */
+/* After a request on it ended, or the kernel forgot it: what nobody has open any more is given up
+ * (a creation), or, once it is forgotten, returned as the hidden key to remove. */
 char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode);
 /* Removes the hidden key of an unlinked file that nobody has open any more; takes `key` (NULL:
  * nothing). */
 void qfs_handle_remove_orphan(QfsFs *fs, char *key);
 
-/* Created files that nobody has written to for QFS_CREATION_US are published empty: lock files, and others that stay so. */
+/* Created files that nobody has written to for QFS_CREATION_US are published empty: lock files, and
+ * others that stay so. */
 void qfs_creation_publish_later_locked(QfsFs *fs);
 
 typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsPublish;
 
 /* The common beginning of an operation that names or changes `inode` (may be NULL): parks it while
- * the inode is blocked; then publishes what is owed (H1), parked meanwhile: all of it, or only the creation of a file.
- * Lock held. FALSE: held still, go on. TRUE: released, the call is parked, or answered because the
- * publication failed. */
+ * the inode is blocked; then publishes what is owed (H1), parked meanwhile: all of it, or only the
+ * creation of a file. Lock held. FALSE: held still, go on. TRUE: released, the call is parked, or
+ * answered because the publication failed. */
 gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what);
 
 G_END_DECLS

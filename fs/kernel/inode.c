@@ -1,12 +1,12 @@
 /* inode.c - see inode.h. Thread-safe by fs->lock, as named. */
 #include "fs/kernel/inode.h"
-#include "fs/util/acl.h"
-#include "fs/kernel/name_limit.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/handle.h"
+#include "fs/kernel/name_limit.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/pages.h"
 #include "fs/kernel/paths.h"
+#include "fs/util/acl.h"
 
 #include <string.h>
 
@@ -22,16 +22,22 @@ static gpointer number_key(guint64 number) {
 
 /* --- numbers --- */
 
-/* What is below .quorumfs has none in the store: it gets some that a file is not likely to have, and that fit into 32 bits. */
-static guint64 control_number(const char *key) { return (G_GUINT64_CONSTANT(1) << 31) | (qfs_key_hash(key) >> 33); }
+/* What is below .quorumfs has none in the store: it gets some that a file is not likely to have,
+ * and that fit into 32 bits. */
+static guint64 control_number(const char *key) {
+  return (G_GUINT64_CONSTANT(1) << 31) | (qfs_key_hash(key) >> 33);
+}
 
 guint64 qfs_inode_number(const QfsRecord *record) {
-  return record->number != 0 ? record->number : *record->key == '\0' ? QFS_ROOT_NUMBER : control_number(record->key);
+  return record->number != 0    ? record->number
+         : *record->key == '\0' ? QFS_ROOT_NUMBER
+                                : control_number(record->key);
 }
 
 /* A file that was replaced, and is still read, has its number as long as the kernel knows it. */
 static fuse_ino_t free_ino_locked(QfsFs *fs, guint64 number) {
-  return number != 0 && !g_hash_table_contains(fs->by_ino, number_key(number)) ? number : fs->next_ino++;
+  return number != 0 && !g_hash_table_contains(fs->by_ino, number_key(number)) ? number
+                                                                               : fs->next_ino++;
 }
 
 /* --- table --- */
@@ -185,15 +191,17 @@ static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
          (own != NULL && own->number != record->number && record->timestamp > own->timestamp);
 }
 
-QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known, guint64 generation,
-                                     gboolean keep) {
+QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known,
+                                     guint64 generation, gboolean keep) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, record->key);
-  if (inode != NULL && is_another(inode, record)) { /* deleted and made anew behind the kernel's back */
+  /* deleted and made anew behind the kernel's back */
+  if (inode != NULL && is_another(inode, record)) {
     qfs_inode_unname_locked(fs, inode, NULL);
     inode = NULL;
   }
   if (inode == NULL) {
-    inode = inode_new_locked(fs, record->key, free_ino_locked(fs, record->number), qfs_inode_number(record));
+    inode = inode_new_locked(fs, record->key, free_ino_locked(fs, record->number),
+                             qfs_inode_number(record));
     inode->mode = kind_type(record);
     if (qfs_inode_is_dir(inode))
       g_hash_table_insert(fs->by_number, number_key(record->number), inode);
@@ -272,7 +280,8 @@ void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
 
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode) {
   return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->validity != 0 &&
-         g_get_monotonic_time() < inode->trusted_until_us && inode->validity == qfs_engine_validity(fs->engine);
+         g_get_monotonic_time() < inode->trusted_until_us &&
+         inode->validity == qfs_engine_validity(fs->engine);
 }
 
 void qfs_inode_trust_locked(QfsInode *inode, guint64 validity) {
@@ -280,7 +289,8 @@ void qfs_inode_trust_locked(QfsInode *inode, guint64 validity) {
   inode->trusted_until_us = g_get_monotonic_time() + TRUST_US;
 }
 
-/* Values that nobody has open are remembered without their bytes: who reads past the page cache asks the engine. */
+/* Values that nobody has open are remembered without their bytes: who reads past the page cache
+ * asks the engine. */
 static QfsRecord *without_tail(QfsRecord *record) {
   if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) <= TAIL_KEEP_MAX)
     return NULL;
@@ -311,7 +321,8 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
 }
 
 /* TRUE: `record` is another version than the one known so far. */
-static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known, guint64 generation) {
+static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
+                            guint64 generation) {
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE;       /* an answer from before a rename */
   if (inode->pending) { /* somebody published the name first */
@@ -332,17 +343,20 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   return order != 0;
 }
 
-void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known, guint64 generation) {
+void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
+                            guint64 generation) {
   if (inode->key == NULL)
     return; /* former.h O1 */
-  /* Found out before the request that changed it has ended? If that goes through the page cache nothing is outdated. And if
-   * pages were dropped beside a WRITE, they would be filled with what was there before it, and stay so. */
+  /* Found out before the request that changed it has ended? If that goes through the page cache
+   * nothing is outdated. And if pages were dropped beside a WRITE, they would be filled with what
+   * was there before it, and stay so. */
   gboolean own = inode->mutations > inode->direct_writes;
   if (take_locked(fs, inode, record, known, generation) && !own)
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
 }
 
-QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done, gpointer user_data) {
+QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
+                                     gpointer user_data) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, inode->key, done, user_data);
   request->number = inode->record != NULL ? inode->record->number : 0;
   return request;
@@ -354,7 +368,8 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
   switch (request->status) {
   case QFS_OK:
     if (qfs_record_exists(request->record))
-      take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation); /* its pages: who sent the request knows */
+      /* its pages: who sent the request knows */
+      take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation);
     break;
   case QFS_UNKNOWN:
   case QFS_IO:
@@ -528,12 +543,15 @@ gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode) {
   return emptied_ns;
 }
 
-gboolean qfs_inode_is_truncated_locked(const QfsInode *inode) { return qfs_inode_emptied_ns_locked(inode) != 0; }
+gboolean qfs_inode_is_truncated_locked(const QfsInode *inode) {
+  return qfs_inode_emptied_ns_locked(inode) != 0;
+}
 
 void qfs_inode_set_version(const QfsAttr *attr, struct stat *st) {
   const guint64 holes = S_ISREG(st->st_mode) ? MIN(attr->holes, attr->size) : 0;
   st->st_size = (off_t)attr->size;
-  st->st_blocks = (blkcnt_t)((attr->size - holes + 511) / 512); /* never 0 where a byte is: tar would take it for a hole */
+  /* never 0 where a byte is: tar would take it for a hole */
+  st->st_blocks = (blkcnt_t)((attr->size - holes + 511) / 512);
   st->st_mtim = to_timespec(attr->mtime_ns);
   st->st_ctim = to_timespec(attr->ctime_ns);
 }
@@ -592,10 +610,12 @@ double qfs_inode_attr_timeout_locked(QfsInode *inode) {
   return keep ? QFS_CACHE_SECONDS : 0;
 }
 
-/* The times of a directory change without its record, and one of several names may be new to the kernel. */
+/* The times of a directory change without its record, and one of several names may be new to the
+ * kernel. */
 gboolean qfs_inode_was_told_locked(const QfsInode *inode, const char *key) {
-  return inode->nlookup > 0 && inode->told != 0 && inode->known != QFS_KNOWN_NOTHING && inode->record != NULL &&
-         inode->told == inode->record->timestamp && inode->mutations == 0 && inode->named && strcmp(inode->key, key) == 0 &&
+  return inode->nlookup > 0 && inode->told != 0 && inode->known != QFS_KNOWN_NOTHING &&
+         inode->record != NULL && inode->told == inode->record->timestamp &&
+         inode->mutations == 0 && inode->named && strcmp(inode->key, key) == 0 &&
          !qfs_inode_is_dir(inode);
 }
 

@@ -6,14 +6,14 @@
  *
  * Invariants
  *   I1. At most one inode has a given key as its name; one that lost its last name (unlink, rename
- *       over it) is not in by_key. It stays usable through its handles, under "/orphan/N". If
- *       it was not open then, or lost it behind the kernel's back, its key is NULL: reads go on from
+ *       over it) is not in by_key. It stays usable through its handles, under "/orphan/N". If it
+ *       was not open then, or lost it behind the kernel's back, its key is NULL: reads go on from
  *       the last record (former.h), writes fail with ESTALE. Files with several names: names.h.
  *   I2. `record` is an acknowledged version, never one in flight: size and times change after W
  *       acknowledgements. It only moves to newer versions while `known` says so.
- *   I3. The nodeid is the file's number in the store, as st_ino is: so the kernel finds a file again that it has forgotten
- *       (name_to_handle_at(2)). Only a second inode of that number has another one. What is in a directory has its number as
- *       part of the key.
+ *   I3. The nodeid is the file's number in the store, as st_ino is: so the kernel finds a file
+ *       again that it has forgotten (name_to_handle_at(2)). Only a second inode of that number has
+ *       another one. What is in a directory has its number as part of the key.
  *   I4. While `blocked` > 0 an operation that changes the inode's name, or publishes at release,
  *       is under way: whoever names or changes the inode is parked and runs again afterwards.
  *       READ never waits for it.
@@ -38,22 +38,26 @@ struct QfsInode {
   fuse_ino_t ino;   /* constant */
   guint64 st_ino;   /* constant */
   gboolean control; /* constant: below .quorumfs */
-  gboolean replica; /* constant: a control inode below nodes/I/keys; its record is what was found there last */
+  /* constant: a control inode below nodes/I/keys; its record is what was found there last */
+  gboolean replica;
 
   /* All below: fs->lock. */
   guint refs; /* handles, calls, table entries of others; one for nlookup > 0 */
   guint64 nlookup;
-  char *key;      /* NULL: I1 */
-  GHashTable *links; /* names.h: set of names that lead to it, besides its key; NULL: none */
+  char *key;               /* NULL: I1 */
+  GHashTable *links;       /* names.h: set of names that lead to it, besides its key; NULL: none */
   const char *latest_link; /* the one of `links` that was looked up last; NULL: it is gone */
-  gboolean named; /* in by_key */
+  gboolean named;          /* in by_key */
   QfsRecord *record;
   QfsKnown known;
   QfsRecord *kept; /* former.h: an engine pin is held on its object; NULL: none */
-  mode_t mode; /* file type bits; fixed */
-  guint64 told;           /* timestamp of the record whose attributes the kernel got last; 0: it does not keep them */
-  guint64 validity;          /* qfs_engine_validity when the engine was last asked for it by an open; 0: never */
-  gint64 trusted_until_us; /* opens take `record` on trust until then, while `validity` is the same */
+  mode_t mode;     /* file type bits; fixed */
+  /* timestamp of the record whose attributes the kernel got last; 0: it does not keep them */
+  guint64 told;
+  /* qfs_engine_validity when the engine was last asked for it by an open; 0: never */
+  guint64 validity;
+  /* opens take `record` on trust until then, while `validity` is the same */
+  gint64 trusted_until_us;
 
   gboolean pending;   /* I5 */
   QfsAttr attr;       /* of a pending file, and of a root without record */
@@ -66,28 +70,32 @@ struct QfsInode {
   gint64 atime_ns;       /* later than the record's, and not yet stored (atime.h); 0: none */
   gboolean atime_queued; /* in fs->read_inodes */
 
-  guint blocked;             /* I4 */
-  guint mutations;           /* requests that change this inode and are under way */
-  guint direct_writes;       /* ... of them: WRITEs past the page cache */
-  GQueue parked;             /* of QfsCall: run again when something here changed */
-  GQueue handles;            /* of QfsHandle, open files only */
-  pid_t emptied_by;        /* thread that opened it with O_TRUNC last; 0: none */
-  gint64 watched_until_us; /* another one has asked for its attributes lately: it is to find no size of 0 (ops_open.c) */
-  gint64 contended_until_us; /* until then readers are direct (handle.h); a directory: former.h O3 */
-  GQueue openers;         /* of QfsCall: opens that wait for handles or for each other, by arrival
+  guint blocked;       /* I4 */
+  guint mutations;     /* requests that change this inode and are under way */
+  guint direct_writes; /* ... of them: WRITEs past the page cache */
+  GQueue parked;       /* of QfsCall: run again when something here changed */
+  GQueue handles;      /* of QfsHandle, open files only */
+  pid_t emptied_by;    /* thread that opened it with O_TRUNC last; 0: none */
+  /* another one has asked for its attributes lately: it is to find no size of 0 (ops_open.c) */
+  gint64 watched_until_us;
+  /* until then readers are direct (handle.h); a directory: former.h O3 */
+  gint64 contended_until_us;
+  GQueue openers; /* of QfsCall: opens that wait for handles or for each other, by arrival
                              (handle.h) */
 
   guint64 fills;       /* READs and WRITEs that may have put pages into the cache; pages.h P1 */
   guint64 clean_fills; /* how many of them are known to be dropped */
-  guint dropping;      /* P2, name_count.h: what is under way until which its size and its names are not told */
-  pid_t unnamed_by;    /* ... the thread that took its name away last, while that is a reason; it need not wait */
+  /* P2, name_count.h: what is under way until which its size and its names are not told */
+  guint dropping;
+  /* ... the thread that took its name away last, while that is a reason; it need not wait */
+  pid_t unnamed_by;
   const QfsCall *cached_write; /* P4 */
-  GSList *cuts;        /* P3 */
+  GSList *cuts;                /* P3 */
 
   /* Directories. */
   guint64 changes; /* raised by each change of a child: a listing page fetched before is outdated */
   guint pending_children;
-  gint64 times_ns;      /* mtime and ctime that are newer than the record's; 0: none */
+  gint64 times_ns;        /* mtime and ctime that are newer than the record's; 0: none */
   gboolean times_dirty;   /* in fs->dirty_dirs */
   gboolean times_storing; /* they are being stored: times that are set explicitly wait */
 };
@@ -105,15 +113,17 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup);
 
 /* The inode that has this name, as its key or as a link, or NULL; not referenced. */
 QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key);
-/* The inode of an existing record: found or made, and told what the record says (I2). `generation` is
- * fs->generation as it was when the record was asked for. keep: it is about to be opened, its bytes are
- * needed. Referenced. */
-QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known, guint64 generation,
-                                     gboolean keep);
+/* The inode of an existing record: found or made, and told what the record says (I2). `generation`
+ * is fs->generation as it was when the record was asked for. keep: it is about to be opened, its
+ * bytes are needed. Referenced. */
+QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known,
+                                     guint64 generation, gboolean keep);
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode);
-/* What a replica alone has, under a key below .quorumfs. Found, if it is the same sort of thing, or made. */
+/* What a replica alone has, under a key below .quorumfs. Found, if it is the same sort of thing, or
+ * made. */
 QfsInode *qfs_inode_new_replica_locked(QfsFs *fs, const char *key, QfsRecord *record);
-/* May the inode go on as this record? Type, and the target of a symlink, which the kernel caches, never change. */
+/* May the inode go on as this record? Type, and the target of a symlink, which the kernel caches,
+ * never change. */
 gboolean qfs_inode_is_replica_of_locked(const QfsInode *inode, const QfsRecord *record);
 void qfs_inode_take_replica_locked(QfsInode *inode, QfsRecord *record);
 QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *key, guint64 number,
@@ -121,9 +131,10 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
 
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation);
-/* Would the engine answer a GET with inode->record (as far as it is known)? Its changes have been told (I2), and no
- * node that might be needed for it came or went since it was asked. A second later it is asked again, so that files
- * that were damaged or deleted underneath are noticed, however often a value is read from the page cache. */
+/* Would the engine answer a GET with inode->record (as far as it is known)? Its changes have been
+ * told (I2), and no node that might be needed for it came or went since it was asked. A second
+ * later it is asked again, so that files that were damaged or deleted underneath are noticed,
+ * however often a value is read from the page cache. */
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode);
 /* An open asked the engine under `validity`, and learned what it answered. */
 void qfs_inode_trust_locked(QfsInode *inode, guint64 validity);
@@ -131,7 +142,8 @@ void qfs_inode_trust_locked(QfsInode *inode, guint64 validity);
  * names. */
 void qfs_inode_trim_locked(QfsInode *inode);
 /* A SETATTR of this file, and of no other one that has its key by then: QFS_STALE. */
-QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done, gpointer user_data);
+QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
+                                     gpointer user_data);
 /* A request that changed `inode` ended. Counts it down, learns its record, and marks what it left
  * unknown. Directory listings of the parent become outdated. */
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
@@ -166,7 +178,8 @@ GBytes *qfs_inode_child_xattrs_locked(const QfsInode *dir, mode_t umask, mode_t 
 gboolean qfs_inode_is_dir(const QfsInode *inode);
 /* Does somebody write past the page cache? */
 gboolean qfs_inode_has_direct_writer_locked(const QfsInode *inode);
-/* By an open with O_TRUNC that is not published yet: then the kernel is told the size 0 (pages.h). */
+/* By an open with O_TRUNC that is not published yet: then the kernel is told the size 0
+ * (pages.h). */
 gboolean qfs_inode_is_truncated_locked(const QfsInode *inode);
 /* When it was emptied by who owes that; 0: nobody does. */
 gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode);
@@ -183,7 +196,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
 /* st_ino of what this is the record of. */
 guint64 qfs_inode_number(const QfsRecord *record);
 
-/* Key of `name` in `dir`. 0, or ENOENT, ENAMETOOLONG, EPERM (reserved), EROFS (a replica's), EINVAL. */
+/* Key of `name` in `dir`. 0, or ENOENT, ENAMETOOLONG, EPERM (reserved), EROFS (a replica's),
+ * EINVAL. */
 int qfs_inode_child_key_locked(const QfsInode *dir, const char *name, char **out_key);
 
 G_END_DECLS

@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-#define LEAVE_MAX 2   /* names taken from the kernel for each new one */
-#define LOOK_MAX 8    /* looked at for that */
+#define LEAVE_MAX 2 /* names taken from the kernel for each new one */
+#define LOOK_MAX 8  /* looked at for that */
 
 void qfs_crowd_remove_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->crowd_link.data == NULL)

@@ -3,12 +3,17 @@
 
 #include <string.h>
 
-void qfs_names_init(QfsFs *fs) { fs->by_link = g_hash_table_new(g_str_hash, g_str_equal); }
+void qfs_names_init(QfsFs *fs) {
+  fs->by_link = g_hash_table_new(g_str_hash, g_str_equal);
+}
 
-void qfs_names_free(QfsFs *fs) { g_hash_table_unref(fs->by_link); }
+void qfs_names_free(QfsFs *fs) {
+  g_hash_table_unref(fs->by_link);
+}
 
 gboolean qfs_inode_is_linked_locked(const QfsInode *inode) {
-  return inode->named && !inode->control && inode->key != NULL && qfs_key_is_in(inode->key, QFS_LINK_DIR);
+  return inode->named && !inode->control && inode->key != NULL &&
+         qfs_key_is_in(inode->key, QFS_LINK_DIR);
 }
 
 void qfs_names_drop_link_locked(QfsFs *fs, const char *name) {
@@ -77,8 +82,8 @@ void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key,
   qfs_inode_add_link_locked(fs, inode, name);
 }
 
-void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep, QfsRecord *left,
-                                 guint64 generation) {
+void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep,
+                                 QfsRecord *left, guint64 generation) {
   gboolean exists = qfs_record_exists(left);
   if (exists && g_strcmp0(left->key, keep) == 0)
     qfs_inode_unname_locked(fs, inode, g_strdup(keep));
@@ -110,7 +115,8 @@ gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *r
   return strcmp(inode->key, record->key) != 0;
 }
 
-QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 generation, gboolean keep) {
+QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 generation,
+                                 gboolean keep) {
   if (strcmp(record->key, name) == 0)
     qfs_names_drop_link_locked(fs, name); /* N1 */
   QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ALL, generation, keep);
@@ -119,7 +125,9 @@ QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record,
   return inode;
 }
 
-static gint by_name(gconstpointer a, gconstpointer b) { return strcmp(*(char *const *)a, *(char *const *)b); }
+static gint by_name(gconstpointer a, gconstpointer b) {
+  return strcmp(*(char *const *)a, *(char *const *)b);
+}
 
 char **qfs_names_known(const char *key, guint max, gpointer data) {
   QfsFs *fs = data;

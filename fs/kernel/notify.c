@@ -32,7 +32,8 @@ struct QfsNotify {
 
 static int expire_entry(struct fuse_session *se, const Job *job) {
 #ifdef QFS_FUSE_EXPIRE_HAS_FLAGS
-  return fuse_lowlevel_notify_expire_entry(se, job->ino, job->name, strlen(job->name), FUSE_LL_EXPIRE_ONLY);
+  return fuse_lowlevel_notify_expire_entry(se, job->ino, job->name, strlen(job->name),
+                                           FUSE_LL_EXPIRE_ONLY);
 #else
   return fuse_lowlevel_notify_expire_entry(se, job->ino, job->name, strlen(job->name));
 #endif
@@ -125,7 +126,8 @@ static void post_job(Queue *queue, Job values) {
 
 static void post(Queue *queue, JobKind kind, fuse_ino_t ino, const char *name, QfsNotifyThen then,
                  gpointer data) {
-  post_job(queue, (Job){.kind = kind, .ino = ino, .name = g_strdup(name), .then = then, .data = data});
+  post_job(queue,
+           (Job){.kind = kind, .ino = ino, .name = g_strdup(name), .then = then, .data = data});
 }
 
 QfsNotify *qfs_notify_new(QfsFs *fs) {

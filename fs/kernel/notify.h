@@ -5,9 +5,10 @@
  *       cached WRITEs under way. `names` drops directory entries and attributes: that waits for
  *       directory locks, thus for any name operation, which may in turn wait for a file's
  *       writer. `polls` wakes who polls a control file: that waits for nothing.
- *   N2. Only those who lock no page wait for `pages`: WRITEs past the page cache, LSEEK, and who tells a size (GETATTR,
- *       LOOKUP, CREATE of what exists: pages.h). Only the answer of rpc, which holds no kernel lock, waits for both. No READ,
- *       cached WRITE, truncation, or change of a name waits for either: no cycle.
+ *   N2. Only those who lock no page wait for `pages`: WRITEs past the page cache, LSEEK, and who
+ *       tells a size (GETATTR, LOOKUP, CREATE of what exists: pages.h). Only the answer of rpc,
+ *       which holds no kernel lock, waits for both. No READ, cached WRITE, truncation, or change of
+ *       a name waits for either: no cycle.
  *
  * Threading: any thread, fs->lock may be held.
  */
@@ -31,13 +32,15 @@ void qfs_notify_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpo
 void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize size);
 /* Drops the cached attributes. */
 void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
-/* At once: the kernel keeps no attributes of `ino`, nor any of an answer to GETATTR that is on its way, which is good for who asked.
- * Only for who answers GETATTR or OPEN: the kernel then holds the inode, so this waits for nothing. */
+/* At once: the kernel keeps no attributes of `ino`, nor any of an answer to GETATTR that is on its
+ * way, which is good for who asked. Only for who answers GETATTR or OPEN: the kernel then holds the
+ * inode, so this waits for nothing. */
 void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino);
 /* Drops the entry (also a negative one). gentle: it is looked up again, but a directory stays
  * attached. */
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle);
-/* A file that somebody polls has become readable; takes the handle over. A thread of its own: it waits for no lock. */
+/* A file that somebody polls has become readable; takes the handle over. A thread of its own: it
+ * waits for no lock. */
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph);
 /* Calls `then` when everything asked for so far was sent. */
 void qfs_notify_fence(QfsNotify *notify, QfsNotifyThen then, gpointer data);

@@ -1,11 +1,13 @@
 /* operations.c - see operations.h. */
 #include "fs/kernel/operations.h"
 
-#define EXACT 8 /* times below have a bucket each; also the number of buckets of each power of two */
+/* times below have a bucket each; also the number of buckets of each power of two */
+#define EXACT 8
 #define LONGEST_US ((1 << 30) - 1)
 
 const char *qfs_operation_name(QfsOperation operation) {
-  static const char *const names[QFS_OPERATIONS] = {"none", "get", "read", "put", "delete", "rename", "list", "sync"};
+  static const char *const names[QFS_OPERATIONS] = {"none",   "get",    "read", "put",
+                                                    "delete", "rename", "list", "sync"};
   return names[operation];
 }
 

@@ -1,8 +1,8 @@
 /* operations.h - how many operations of each kind were answered, and how long that took.
  *
- * All are counted. The times are those of all while there are few operations, else of some (sampler.h). They are in
- * log-linear histograms: eight buckets for each power of two, so that a percentile is told to an eighth. Source: G. Tene,
- * HdrHistogram (hdrhistogram.org).
+ * All are counted. The times are those of all while there are few operations, else of some
+ * (sampler.h). They are in log-linear histograms: eight buckets for each power of two, so that a
+ * percentile is told to an eighth. Source: G. Tene, HdrHistogram (hdrhistogram.org).
  *
  * Threading: any thread. Counts wrap at 2^32; who compares two readings subtracts them as guint.
  */
@@ -35,7 +35,8 @@ typedef struct {
 
 const char *qfs_operation_name(QfsOperation operation); /* "get", static */
 
-/* One was answered now that came at `came_us` (monotonic). For how many it stands; 0: its time was not taken. */
+/* One was answered now that came at `came_us` (monotonic). For how many it stands; 0: its time was
+ * not taken. */
 guint qfs_operations_note(QfsOperations *operations, QfsOperation operation, gint64 came_us);
 guint qfs_operations_timed(QfsOperations *operations, QfsOperation operation, guint bucket);
 /* The longest time that is counted in `bucket`. */

@@ -4,9 +4,13 @@
 /* P3: how often it is looked whether the thread that truncates has gone on. */
 #define CUT_LOOK_US 1000
 
-void qfs_pages_fill_locked(QfsInode *inode) { inode->fills++; }
+void qfs_pages_fill_locked(QfsInode *inode) {
+  inode->fills++;
+}
 
-void qfs_pages_truncating_open_locked(QfsHandle *handle) { handle->fills_at_open = handle->inode->fills; }
+void qfs_pages_truncating_open_locked(QfsHandle *handle) {
+  handle->fills_at_open = handle->inode->fills;
+}
 
 void qfs_pages_write_begins_locked(QfsHandle *handle) {
   if (handle->truncates && handle->replacing)
@@ -66,16 +70,21 @@ typedef struct {
   guint64 ran_ns; /* qfs_thread_went_on */
 } Cut;
 
-static void cut_free(gpointer cut) { g_slice_free(Cut, cut); }
+static void cut_free(gpointer cut) {
+  g_slice_free(Cut, cut);
+}
 
-void qfs_pages_forget_cuts(QfsInode *inode) { g_slist_free_full(g_steal_pointer(&inode->cuts), cut_free); }
+void qfs_pages_forget_cuts(QfsInode *inode) {
+  g_slist_free_full(g_steal_pointer(&inode->cuts), cut_free);
+}
 
 static gboolean is_over(Cut *cut, pid_t asking) {
   return cut->call == NULL && (cut->by == asking || qfs_thread_went_on(cut->by, &cut->ran_ns) ||
                                g_get_monotonic_time() >= cut->answered_us + QFS_GOES_ON_MAX_US);
 }
 
-/* Forgets those that are over. What `thread` does now may have to wait for the result; NULL: for none. */
+/* Forgets those that are over. What `thread` does now may have to wait for the result; NULL: for
+ * none. */
 static const Cut *look_at_cuts_locked(QfsInode *inode, pid_t thread) {
   const Cut *awaited = NULL;
   for (GSList *l = inode->cuts, *next; l != NULL; l = next) {

@@ -54,10 +54,12 @@ static void end(Walk *walk, QfsStatus status, const char *key, const QfsRecord *
 
 static void looked_up(QfsRequest *request, gpointer user_data) {
   Walk *walk = user_data;
-  const gboolean is_root = *request->key == '\0' && (request->status == QFS_OK || request->status == QFS_NOT_FOUND);
+  const gboolean is_root =
+      *request->key == '\0' && (request->status == QFS_OK || request->status == QFS_NOT_FOUND);
   const gboolean is_absent = request->status == QFS_NOT_FOUND && request->type == QFS_REQUEST_GET;
-  const gboolean is_place = request->status == QFS_OK && request->record != NULL && request->record->number != 0 &&
-                            (request->record->kind == QFS_KIND_DIRECTORY || request->record->kind == QFS_KIND_TOMBSTONE);
+  const gboolean is_place =
+      request->status == QFS_OK && request->record != NULL && request->record->number != 0 &&
+      (request->record->kind == QFS_KIND_DIRECTORY || request->record->kind == QFS_KIND_TOMBSTONE);
   if (is_root) { /* it is there before it has a record */
     enter(walk, QFS_ROOT_NUMBER, request->status == QFS_OK ? request->record : NULL);
   } else if (is_absent && walk->may_lack) {
@@ -74,7 +76,8 @@ static void looked_up(QfsRequest *request, gpointer user_data) {
 
 static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
   const char *slash = strchr(walk->rest, '/');
-  g_autofree char *name = slash != NULL ? g_strndup(walk->rest, (gsize)(slash - walk->rest)) : g_strdup(walk->rest);
+  g_autofree char *name =
+      slash != NULL ? g_strndup(walk->rest, (gsize)(slash - walk->rest)) : g_strdup(walk->rest);
   g_autofree char *key = qfs_key_in(number, name);
   if (slash == NULL) {
     end(walk, QFS_OK, key, dir);
@@ -84,9 +87,14 @@ static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
   qfs_engine_submit(walk->engine, qfs_request_new(QFS_REQUEST_GET, key, looked_up, walk));
 }
 
-void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found, gpointer user_data) {
+void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found,
+                    gpointer user_data) {
   Walk *walk = g_new(Walk, 1);
-  *walk = (Walk){.engine = engine, .path = g_strdup(path), .may_lack = may_lack, .found = found, .user_data = user_data};
+  *walk = (Walk){.engine = engine,
+                 .path = g_strdup(path),
+                 .may_lack = may_lack,
+                 .found = found,
+                 .user_data = user_data};
   walk->rest = walk->path;
   qfs_engine_submit(engine, qfs_request_new(QFS_REQUEST_GET, "", looked_up, walk));
 }

@@ -1,7 +1,7 @@
 /* paths.h - keys of the store, and paths below the mountpoint, by which people call them.
  *
- * A key names its directory by number (storage/record/record.h). Which name leads to a directory is known here of those that the kernel
- * has looked up, and of all that are above them.
+ * A key names its directory by number (storage/record/record.h). Which name leads to a directory is
+ * known here of those that the kernel has looked up, and of all that are above them.
  */
 #pragma once
 
@@ -14,17 +14,20 @@ QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number);
 /* That in which `key` is. */
 QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key);
 
-/* The path of `key` from the mountpoint on, newly allocated; of directories that are not known the number: "#12/a". Takes the
- * lock. */
+/* The path of `key` from the mountpoint on, newly allocated; of directories that are not known the
+ * number: "#12/a". Takes the lock. */
 char *qfs_paths_of_key(const char *key, gpointer fs);
 /* The record of a directory, referenced; NULL: it is not known. Takes the lock. */
 QfsRecord *qfs_paths_record(guint64 number, gpointer fs);
 
-/* Called once, perhaps at once. `key` and `dir`, the record of its directory, are borrowed, and NULL unless QFS_OK. QFS_NOT_FOUND,
- * QFS_NOT_DIRECTORY: something above the key is no directory; others: it can't be told. */
-typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord *dir, gpointer user_data);
-/* The key of `path`, which need not exist; what is above it must, unless it `may_lack` directories: those get numbers
- * (QFS_REMOVE_PLACE). `path` has no "//", "." or "..". Any thread, no locks. */
-void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found, gpointer user_data);
+/* Called once, perhaps at once. `key` and `dir`, the record of its directory, are borrowed, and
+ * NULL unless QFS_OK. QFS_NOT_FOUND, QFS_NOT_DIRECTORY: something above the key is no directory;
+ * others: it can't be told. */
+typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord *dir,
+                              gpointer user_data);
+/* The key of `path`, which need not exist; what is above it must, unless it `may_lack` directories:
+ * those get numbers (QFS_REMOVE_PLACE). `path` has no "//", "." or "..". Any thread, no locks. */
+void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found,
+                    gpointer user_data);
 
 G_END_DECLS

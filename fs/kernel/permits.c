@@ -14,7 +14,8 @@ static gboolean is_in_group(gid_t gid, gconstpointer user_data) {
   return is_in;
 }
 
-/* The order of the kernel: the owner has the owner's bits, and an access list counts where the group's are not all clear. */
+/* The order of the kernel: the owner has the owner's bits, and an access list counts where the
+ * group's are not all clear. */
 gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want) {
   const QfsAttr *attr = &record->attr;
   const guint wanted = (guint)want & 7u;
@@ -23,7 +24,8 @@ gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want)
   if (caller->uid == attr->uid)
     return ((attr->mode >> 6) & wanted) == wanted;
   gsize len = 0;
-  const void *list = (attr->mode & 070) != 0 ? qfs_xattrs_find(record->xattrs, QFS_ACL_ACCESS, &len) : NULL;
+  const void *list =
+      (attr->mode & 070) != 0 ? qfs_xattrs_find(record->xattrs, QFS_ACL_ACCESS, &len) : NULL;
   if (list != NULL && qfs_acl_is_valid(list, len))
     return qfs_acl_allows(list, len, caller->uid, attr->gid, wanted, is_in_group, caller);
   return ((is_in_group(attr->gid, caller) ? attr->mode >> 3 : attr->mode) & wanted) == wanted;
@@ -36,8 +38,8 @@ static QfsStatus search(const GPtrArray *above, const QfsCaller *caller) {
   return QFS_OK;
 }
 
-/* Both at once, as the kernel asks: where a list lets one group write and another one search, who is in both may do neither
- * for the other. */
+/* Both at once, as the kernel asks: where a list lets one group write and another one search, who
+ * is in both may do neither for the other. */
 static gboolean may_change(const GPtrArray *above, const QfsCaller *caller) {
   return qfs_permits(above->pdata[0], caller, W_OK | X_OK);
 }
@@ -55,12 +57,13 @@ QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const Q
   return qfs_permits(file, caller, W_OK) ? QFS_OK : QFS_DENIED;
 }
 
-QfsStatus qfs_permits_delete(const GPtrArray *above, const QfsRecord *file, const QfsCaller *caller) {
+QfsStatus qfs_permits_delete(const GPtrArray *above, const QfsRecord *file,
+                             const QfsCaller *caller) {
   const QfsStatus status = search(above, caller);
   if (status != QFS_OK || caller->uid == 0)
     return status;
   const QfsAttr *dir = &((const QfsRecord *)above->pdata[0])->attr;
-  const gboolean sticks =
-      file != NULL && (dir->mode & S_ISVTX) != 0 && caller->uid != dir->uid && caller->uid != file->attr.uid;
+  const gboolean sticks = file != NULL && (dir->mode & S_ISVTX) != 0 && caller->uid != dir->uid &&
+                          caller->uid != file->attr.uid;
   return may_change(above, caller) && !sticks ? QFS_OK : QFS_DENIED;
 }

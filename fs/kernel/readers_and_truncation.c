@@ -8,7 +8,9 @@
 
 /* --- what is half there --- */
 
-static gboolean is_half_there(const QfsHandle *handle) { return handle->begun != 0 && !handle->closed && !handle->kept; }
+static gboolean is_half_there(const QfsHandle *handle) {
+  return handle->begun != 0 && !handle->closed && !handle->kept;
+}
 
 gboolean qfs_meeting_whole_locked(const QfsInode *inode, QfsRecord **out_record) {
   const guint64 timestamp = inode->record != NULL ? inode->record->timestamp : 0;
@@ -63,7 +65,8 @@ static void give_up_due(gpointer data) {
   g_mutex_lock(&fs->lock);
   const gint64 now_us = g_get_monotonic_time();
   QfsHandle *first;
-  while ((first = g_queue_peek_head(&fs->befores)) != NULL && first->begun_us + QFS_BEFORE_US <= now_us)
+  while ((first = g_queue_peek_head(&fs->befores)) != NULL &&
+         first->begun_us + QFS_BEFORE_US <= now_us)
     pins = qfs_meeting_keep_locked(fs, first, pins);
   fs->befores_armed = FALSE;
   if (!g_atomic_int_get(&fs->closing))
@@ -120,7 +123,9 @@ void qfs_meeting_active_locked(QfsHandle *handle) {
   handle->ran_ns = 0;
 }
 
-static gboolean is_writer(const QfsCall *call) { return (call->fi.flags & O_ACCMODE) == O_WRONLY; }
+static gboolean is_writer(const QfsCall *call) {
+  return (call->fi.flags & O_ACCMODE) == O_WRONLY;
+}
 
 /* M1 */
 static gboolean opposes(const QfsHandle *handle, gboolean writer) {
@@ -138,7 +143,8 @@ static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
 
 /* M3: may the reader go on beside this handle, which it has waited for? */
 static gboolean is_no_obstacle(const QfsHandle *handle, const QfsCall *call) {
-  if ((call->fi.flags & O_ACCMODE) != O_RDONLY) /* it sees the newest version, and that is to be one */
+  /* it sees the newest version, and that is to be one */
+  if ((call->fi.flags & O_ACCMODE) != O_RDONLY)
     return handle->begun != 0;
   return handle->begun == 0 || has_moved(handle, call);
 }
@@ -161,7 +167,8 @@ gboolean qfs_meeting_waits_locked(QfsCall *call) {
   const gboolean writer = is_writer(call);
   const gint64 now_us = g_get_monotonic_time();
   QfsRecord *record;
-  const gboolean whole = (call->fi.flags & O_ACCMODE) != O_RDONLY || qfs_meeting_whole_locked(inode, &record);
+  const gboolean whole =
+      (call->fi.flags & O_ACCMODE) != O_RDONLY || qfs_meeting_whole_locked(inode, &record);
   gboolean wait = FALSE, obstacle = FALSE;
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
@@ -211,7 +218,8 @@ typedef struct {
   gboolean asks; /* it waits for an answer of this mount */
 } Look;
 
-/* Did it sleep, and not because it waits for this mount? Of a request that was not read yet nothing is known. */
+/* Did it sleep, and not because it waits for this mount? Of a request that was not read yet nothing
+ * is known. */
 static gboolean sleeps_elsewhere_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
   if (look->thread == call->thread) /* it waits for this open */
     return TRUE;
@@ -238,8 +246,8 @@ static gboolean is_idle_locked(QfsHandle *handle, const Look *look, const QfsCal
 static GSList *judge_locked(const Look *look, const QfsCall *call, GSList *pins) {
   for (GList *l = call->inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
-    if (handle != look->handle || handle->thread != look->thread || !opposes(handle, is_writer(call)) ||
-        !is_idle_locked(handle, look, call))
+    if (handle != look->handle || handle->thread != look->thread ||
+        !opposes(handle, is_writer(call)) || !is_idle_locked(handle, look, call))
       continue;
     const gboolean stopped = look->state == 'T' || look->state == 't';
     if (is_writer(call) || (handle->begun != 0 && !stopped))

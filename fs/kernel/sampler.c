@@ -7,7 +7,9 @@
 #define PERIOD_MAX (1 << 20)
 #define WINDOWS_LATE 100000
 
-static gint period_of(QfsSampler *sampler) { return MAX(g_atomic_int_get(&sampler->period), 1); }
+static gint period_of(QfsSampler *sampler) {
+  return MAX(g_atomic_int_get(&sampler->period), 1);
+}
 
 /* How many windows came between. A request that is answered late belongs to the present one: 0. */
 static guint windows_since(gint former, gint now) {

@@ -5,18 +5,21 @@
  * echo otherwise).
  *
  * The listener carries out what it received itself and then listens again: waking another thread
- * for it costs more than most requests. It hands the listening over before it works when that
- * pays: there is a backlog and there are processors for it, or the request moves many bytes, or it
- * is the first after a pause, or goes on after its answer (a listing that reads ahead). A thread that sleeps looks every RESCUE_US, while requests come, whether the
- * listener got stuck in its request. Before the listener sleeps in poll it spins: an answer to a
- * process that asks again at once comes twice as fast. Between its looks it lets others have its processor: the kernel
- * often wakes who was answered on the very one that answered.
+ * for it costs more than most requests. It hands the listening over before it works when that pays:
+ * there is a backlog and there are processors for it, or the request moves many bytes, or it is the
+ * first after a pause, or goes on after its answer (a listing that reads ahead). A thread that
+ * sleeps looks every RESCUE_US, while requests come, whether the listener got stuck in its request.
+ * Before the listener sleeps in poll it spins: an answer to a process that asks again at once comes
+ * twice as fast. Between its looks it lets others have its processor: the kernel often wakes who
+ * was answered on the very one that answered.
  *
- * While requests wait the listener batches: the nodes are left asleep, and when no request waits any more, or after
- * BATCH_US, it does their work for all that it submitted. To wake a thread costs more than what it then does for one.
+ * While requests wait the listener batches: the nodes are left asleep, and when no request waits
+ * any more, or after BATCH_US, it does their work for all that it submitted. To wake a thread costs
+ * more than what it then does for one.
  *
- * The disk of a node may keep a thread that does its work for as long as it hangs; not all of them (cluster/replicas/runtime/effects.h). So
- * no thread does that while it listens, or has a request that is not submitted yet; and the end does not wait for it.
+ * The disk of a node may keep a thread that does its work for as long as it hangs; not all of them
+ * (cluster/replicas/runtime/effects.h). So no thread does that while it listens, or has a request
+ * that is not submitted yet; and the end does not wait for it.
  *
  * Stopping: an eventfd wakes the listener, whatever files are open. Notifications under way may
  * wait for pages whose READ only this loop answers, so it serves until they are through, at most
@@ -45,7 +48,8 @@
  * cost half the throughput, with one client as with four. */
 #define BACKLOG 16
 #define BACKLOG_PROCESSORS_MIN 4
-/* With fewer in a row a thread does the nodes' work for its request at once; with more it batches. */
+/* With fewer in a row a thread does the nodes' work for its request at once; with more it
+ * batches. */
 #define INLINE_BACKLOG 3
 /* ... and for so long after somebody else's request had to wait for that. */
 #define INLINE_PAUSE_US 10000
@@ -66,9 +70,9 @@ typedef struct {
   gboolean taken;      /* the current request's bytes went to a GBytes */
   pid_t pid;           /* whose request the current one is */
   gboolean may_run_inline;
-  gint64 now;          /* when the current request came */
-  gint64 batched_us;  /* since when nodes are left asleep; 0: none are */
-  gboolean releases;   /* ... which ends with the current request */
+  gint64 now;        /* when the current request came */
+  gint64 batched_us; /* since when nodes are left asleep; 0: none are */
+  gboolean releases; /* ... which ends with the current request */
 } Worker;
 
 struct QfsSession {
@@ -79,21 +83,24 @@ struct QfsSession {
   gboolean listening; /* lock: some thread is the listener */
   gboolean offered;   /* lock: ... none is, and a sleeping thread was woken to be it */
   guint sleeping;     /* lock: threads in g_cond_wait */
-  guint dozing;       /* lock: of these, who do not look by themselves whether the listener got stuck: none while requests come */
-  guint backlog_max;  /* constant */
-  guint backlog;      /* the listener's: requests in a row that were waiting already */
-  gint inline_for;       /* atomic: pid whose request, the last one, was served by an inline thread; 0: none */
+  /* lock: of these, who do not look by themselves whether the listener got stuck: none while
+   * requests come */
+  guint dozing;
+  guint backlog_max; /* constant */
+  guint backlog;     /* the listener's: requests in a row that were waiting already */
+  /* atomic: pid whose request, the last one, was served by an inline thread; 0: none */
+  gint inline_for;
   gint64 inline_from_us; /* the listener's */
-  gboolean ended;     /* lock; set by the listener */
-  guint running;      /* lock: threads */
-  GCond over;         /* one of them ended */
-  gboolean failed;    /* lock */
-  gint64 last_us;     /* lock: when the last request came; else the listener's own */
-  gint64 stop_by_us;  /* the listener's: 0, or the end of the serving after a stop */
-  gint stopping;      /* atomic */
-  gint announced;     /* atomic: ready was called */
-  gint rests;         /* atomic: the listener sleeps, and reads no request */
-  gint64 drained_us;  /* atomic: when the listener last found no request waiting */
+  gboolean ended;        /* lock; set by the listener */
+  guint running;         /* lock: threads */
+  GCond over;            /* one of them ended */
+  gboolean failed;       /* lock */
+  gint64 last_us;        /* lock: when the last request came; else the listener's own */
+  gint64 stop_by_us;     /* the listener's: 0, or the end of the serving after a stop */
+  gint stopping;         /* atomic */
+  gint announced;        /* atomic: ready was called */
+  gint rests;            /* atomic: the listener sleeps, and reads no request */
+  gint64 drained_us;     /* atomic: when the listener last found no request waiting */
 };
 
 static __thread Worker *current_worker;
@@ -180,11 +187,13 @@ void qfs_session_hand_over(void) {
 
 /* Nobody waits for the answer, or it is no request of its own. */
 static gboolean is_by_the_way(const struct fuse_in_header *header) {
-  return header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR || header->opcode == FUSE_FORGET ||
-         header->opcode == FUSE_BATCH_FORGET || header->opcode == FUSE_INTERRUPT;
+  return header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR ||
+         header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET ||
+         header->opcode == FUSE_INTERRUPT;
 }
 
-/* May the thread that serves this request do the work of nodes for it? Others' requests must not queue up behind that. */
+/* May the thread that serves this request do the work of nodes for it? Others' requests must not
+ * queue up behind that. */
 static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now) {
   QfsSession *session = worker->session;
   const struct fuse_in_header *header = worker->buf.mem;
@@ -206,7 +215,8 @@ static void announce(QfsFs *fs, const struct fuse_buf *buf) {
     const struct fuse_write_in *write = (const void *)(header + 1);
     qfs_handle_announce_write(fs, write->fh);
   }
-  if (header->opcode == FUSE_GETXATTR || header->opcode == FUSE_GETATTR) /* write(2) may begin with them */
+  /* write(2) may begin with them */
+  if (header->opcode == FUSE_GETXATTR || header->opcode == FUSE_GETATTR)
     qfs_handle_announce_question(fs, header->nodeid, (pid_t)header->pid);
   if (header->opcode != FUSE_RELEASE || buf->size < sizeof *header + sizeof(struct fuse_release_in))
     return;
@@ -239,8 +249,8 @@ static gboolean spin_pays(const QfsSession *session, gint64 now) {
   return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0;
 }
 
-/* Reads one request into worker->buf. *out_waited: it came after this call began. -EAGAIN: there is none now, and nodes are
- * left asleep. Else <=0: no more will come. */
+/* Reads one request into worker->buf. *out_waited: it came after this call began. -EAGAIN: there is
+ * none now, and nodes are left asleep. Else <=0: no more will come. */
 static int listen_once(Worker *worker, gboolean *out_waited) {
   QfsSession *session = worker->session;
   gint64 spin_until = 0;
@@ -323,7 +333,8 @@ static gboolean is_quick(const struct fuse_buf *buf) {
 static gboolean become_listener(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
-  if ((session->listening || session->ended) && worker->batched_us != 0) { /* it will wait, or end */
+  /* it will wait, or end */
+  if ((session->listening || session->ended) && worker->batched_us != 0) {
     g_mutex_unlock(&session->lock);
     release_nodes(worker);
     g_mutex_lock(&session->lock);

@@ -91,7 +91,8 @@ static void tell_systemd(const QfsDaemon *daemon, const char *state) {
   const char *name = g_getenv("NOTIFY_SOCKET");
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   const gsize len = name != NULL ? strlen(name) : 0;
-  /* In the background it is not this process that systemd started: whoever did that is ready when they say so. */
+  /* In the background it is not this process that systemd started: whoever did that is ready when
+   * they say so. */
   if (!daemon->foreground || len < 2 || len >= sizeof address.sun_path)
     return;
   memcpy(address.sun_path, name, len);
@@ -99,7 +100,8 @@ static void tell_systemd(const QfsDaemon *daemon, const char *state) {
     address.sun_path[0] = '\0';
   const socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
   const int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address, size) < 0)
+  if (fd < 0 ||
+      sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address, size) < 0)
     g_warning("systemd cannot be told %s: %s", state, g_strerror(errno));
   if (fd >= 0)
     close(fd);
@@ -123,7 +125,9 @@ gboolean qfs_daemon_ready(QfsDaemon *daemon, const char *text) {
   return told;
 }
 
-void qfs_daemon_ending(const QfsDaemon *daemon) { tell_systemd(daemon, "STOPPING=1"); }
+void qfs_daemon_ending(const QfsDaemon *daemon) {
+  tell_systemd(daemon, "STOPPING=1");
+}
 
 void qfs_daemon_failed(QfsDaemon *daemon, int status, const char *line) {
   if (daemon->pipe_fd < 0) {

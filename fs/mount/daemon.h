@@ -2,8 +2,8 @@
  *
  * qfs_daemon_start forks before any thread exists. The child goes on; the parent waits until the
  * child reports or dies, prints what it said and ends with the status it named. In the foreground
- * there is no fork and reports are printed directly; systemd is told, too, if it waits (Type=notify). Threading: the
- * main thread only.
+ * there is no fork and reports are printed directly; systemd is told, too, if it waits
+ * (Type=notify). Threading: the main thread only.
  */
 #pragma once
 

@@ -55,15 +55,18 @@ typedef struct {
 static void parcel_init(Parcel *parcel) {
   *parcel = (Parcel){.byte = 0};
   parcel->data = (struct iovec){&parcel->byte, 1};
-  parcel->header = (struct msghdr){
-      .msg_iov = &parcel->data, .msg_iovlen = 1, .msg_control = parcel->control, .msg_controllen = sizeof parcel->control};
+  parcel->header = (struct msghdr){.msg_iov = &parcel->data,
+                                   .msg_iovlen = 1,
+                                   .msg_control = parcel->control,
+                                   .msg_controllen = sizeof parcel->control};
 }
 
 static gboolean send_descriptor(int channel, int fd) {
   Parcel parcel;
   parcel_init(&parcel);
   struct cmsghdr *part = CMSG_FIRSTHDR(&parcel.header);
-  *part = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+  *part = (struct cmsghdr){
+      .cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
   memcpy(CMSG_DATA(part), &fd, sizeof fd);
   return sendmsg(channel, &parcel.header, MSG_NOSIGNAL) == 1;
 }
@@ -138,7 +141,8 @@ gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at) {
 /* The process that the store's lock file names. */
 static gboolean daemon_is_dying(const char *store) {
   g_autofree char *path = g_build_filename(store, "lock", NULL);
-  g_autofree char *text = g_path_is_absolute(store) ? qfs_plain_read(path, 31) : NULL; /* anybody can mount with any source */
+  /* anybody can mount with any source */
+  g_autofree char *text = g_path_is_absolute(store) ? qfs_plain_read(path, 31) : NULL;
   return text != NULL && qfs_process_is_dying(atoi(text));
 }
 

@@ -42,7 +42,8 @@ static gboolean find_view(const char *pid, guint minor, const char *source, View
   g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", -1);
   for (char **line = lines; *line != NULL; line++) {
     g_auto(GStrv) fields = g_strsplit(*line, " ", 6);
-    if (g_strv_length(fields) < 6 || strcmp(fields[2], device) != 0 || (source != NULL && !has_source(*line, source)))
+    if (g_strv_length(fields) < 6 || strcmp(fields[2], device) != 0 ||
+        (source != NULL && !has_source(*line, source)))
       continue;
     out->id = g_strdup(fields[0]);
     out->path = g_strcompress(fields[4]);
@@ -104,8 +105,8 @@ static char *use_of(const char *pid, guint minor) {
 /* Asks no daemon. */
 static gboolean is_on_device(const char *link, guint minor) {
   struct statx st;
-  return statx(AT_FDCWD, link, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 && st.stx_dev_major == 0 &&
-         st.stx_dev_minor == minor;
+  return statx(AT_FDCWD, link, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 &&
+         st.stx_dev_major == 0 && st.stx_dev_minor == minor;
 }
 
 /* As use_of, by the device alone: a detached mount is in nobody's list. */
@@ -132,20 +133,24 @@ static guint device_of_daemon(int daemon) {
   g_autoptr(GDir) dir = g_dir_open(infos, 0, NULL);
   for (const char *fd; dir != NULL && (fd = g_dir_read_name(dir)) != NULL;) {
     g_autofree char *path = g_build_filename(infos, fd, NULL), *text = NULL;
-    const char *line = g_file_get_contents(path, &text, NULL, NULL) ? strstr(text, "fuse_connection:") : NULL;
+    const char *line =
+        g_file_get_contents(path, &text, NULL, NULL) ? strstr(text, "fuse_connection:") : NULL;
     if (line != NULL)
       return (guint)atoi(line + strlen("fuse_connection:"));
   }
   return 0;
 }
 
-static gboolean is_pid(const char *name) { return strspn(name, "0123456789") == strlen(name); }
+static gboolean is_pid(const char *name) {
+  return strspn(name, "0123456789") == strlen(name);
+}
 
 static char *list_users(char *(*find_use)(const char *pid, guint minor), guint minor) {
   g_autoptr(GString) out = g_string_new(NULL);
   guint named = 0;
   g_autoptr(GDir) proc = g_dir_open("/proc", 0, NULL);
-  for (const char *pid; proc != NULL && named < NAMED_MAX && (pid = g_dir_read_name(proc)) != NULL;) {
+  for (const char *pid;
+       proc != NULL && named < NAMED_MAX && (pid = g_dir_read_name(proc)) != NULL;) {
     g_autofree char *where = is_pid(pid) ? find_use(pid, minor) : NULL;
     if (where == NULL)
       continue;
@@ -180,7 +185,9 @@ gboolean qfs_mount_end_watchers(guint minor) {
   return is_asked;
 }
 
-char *qfs_mount_users(guint minor) { return list_users(use_of, minor); }
+char *qfs_mount_users(guint minor) {
+  return list_users(use_of, minor);
+}
 
 char *qfs_mount_users_of(int pid) {
   const guint minor = device_of_daemon(pid);

@@ -129,7 +129,8 @@ gboolean qfs_mounts_hide(int fd, const char *key) {
   for (guint i = 0; i < mounts->len; i++) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     const gsize len = strlen(mount->path);
-    if (mount->parent == own->id && strncmp(path, mount->path, len) == 0 && (path[len] == '/' || path[len] == '\0'))
+    if (mount->parent == own->id && strncmp(path, mount->path, len) == 0 &&
+        (path[len] == '/' || path[len] == '\0'))
       return TRUE;
   }
   return FALSE;
@@ -173,8 +174,10 @@ static gboolean check_empty(const char *path, GError **error) {
     empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
   closedir(dir);
   return empty || fail(error, path,
-                       "is not empty, and a mount would hide what is in it: move that away, or name another directory "
-                       "(files written there while nothing was mounted: move them away, mount, copy them in)");
+                       "is not empty, and a mount would hide what is in it: move that away, or "
+                       "name another directory "
+                       "(files written there while nothing was mounted: move them away, mount, "
+                       "copy them in)");
 }
 
 /* The nearest directory above that exists must take a new entry. */
@@ -259,11 +262,12 @@ gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **er
     umount2(from, UMOUNT_NOFOLLOW | MNT_DETACH);
     return FALSE;
   }
-  const gboolean is_beneath =
-      move_mount(tree, "", AT_FDCWD, point->path, MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_BENEATH) == 0;
+  const gboolean is_beneath = move_mount(tree, "", AT_FDCWD, point->path,
+                                         MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_BENEATH) == 0;
   gboolean ok = qfs_mountpoint_unmount(point->path, TRUE, error);
   if (ok && !is_beneath)
-    ok = move_mount(tree, "", AT_FDCWD, point->path, MOVE_MOUNT_F_EMPTY_PATH) == 0 || fail_to_move(error, point->path);
+    ok = move_mount(tree, "", AT_FDCWD, point->path, MOVE_MOUNT_F_EMPTY_PATH) == 0 ||
+         fail_to_move(error, point->path);
   close(tree);
   umount2(from, UMOUNT_NOFOLLOW | MNT_DETACH);
   return ok;

@@ -32,10 +32,11 @@ GPtrArray *qfs_mounts_list(void);
 QfsMount *qfs_mounts_find(const char *path);
 /* The latest mount on a directory in `outer`, of whatever type; NULL: none. */
 QfsMount *qfs_mounts_find_in(const QfsMount *outer);
-/* The mount that an open file lies in, found without a question to its daemon; NULL: it is detached. */
+/* The mount that an open file lies in, found without a question to its daemon; NULL: it is
+ * detached. */
 QfsMount *qfs_mounts_find_of(int fd);
-/* Is something else mounted over `key`, or over a directory on the way to it? `key` is relative to the root of the mount that the
- * open file lies in. Asks no daemon. */
+/* Is something else mounted over `key`, or over a directory on the way to it? `key` is relative to
+ * the root of the mount that the open file lies in. Asks no daemon. */
 gboolean qfs_mounts_hide(int fd, const char *key);
 gboolean qfs_mount_is_ours(const QfsMount *mount);
 
@@ -44,7 +45,8 @@ typedef struct {
   gboolean create;  /* prepare makes it when it is not there */
   gboolean remove;  /* what prepare made is to be removed at unmount */
   gboolean missing; /* it was not there yet */
-  gboolean stale;   /* a crashed daemon's mount is there; prepare will remove it, or leave it for take */
+  /* a crashed daemon's mount is there; prepare will remove it, or leave it for take */
+  gboolean stale;
   gboolean mounted; /* a live quorumfs mount is there: not to be used */
   GPtrArray *made;  /* element-type char*: directories that prepare made, outermost first */
 } QfsMountpoint;
@@ -56,11 +58,13 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMountpoint, qfs_mountpoint_free)
  * mount; and on a missing one unless `create`. */
 QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError **error);
 gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error);
-/* Moves the mount at the directory `from` to a point whose mount is dead, without a moment in which the bare directory is
- * seen: who writes there meanwhile would write below the mount. Before Linux 6.5 there is such a moment. Root only.
- * Nothing is mounted at `from` afterwards, also where it fails. */
+/* Moves the mount at the directory `from` to a point whose mount is dead, without a moment in which
+ * the bare directory is seen: who writes there meanwhile would write below the mount. Before Linux
+ * 6.5 there is such a moment. Root only. Nothing is mounted at `from` afterwards, also where it
+ * fails. */
 gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **error);
-/* Removes what prepare made, once nothing is mounted there: who writes there then gets an error, and not the bare directory. */
+/* Removes what prepare made, once nothing is mounted there: who writes there then gets an error,
+ * and not the bare directory. */
 void qfs_mountpoint_withdraw(QfsMountpoint *point);
 
 /* Unmounts, as root by umount2(2), else by fusermount3. `lazy` detaches although files are open. */

@@ -102,7 +102,8 @@ static gboolean parse_size(const char *name, const char *value, guint64 *out, GE
 
 static gboolean parse_path(const char *name, const char *value, char **out, GError **error) {
   if (*value == '\0')
-    return fail(error, "option %s: a %s is missing after '='", name, strcmp(name, "log") == 0 ? "file" : "directory");
+    return fail(error, "option %s: a %s is missing after '='", name,
+                strcmp(name, "log") == 0 ? "file" : "directory");
   g_free(*out);
   /* The shell expands "~" only at the start of a word, and a directory named "~" helps nobody. */
   if (strcmp(value, "~") == 0 || g_str_has_prefix(value, "~/"))
@@ -113,9 +114,11 @@ static gboolean parse_path(const char *name, const char *value, char **out, GErr
 }
 
 /* "9400", "127.0.0.1:9400", "[::1]:9400"; no names, whose look-up may take long. */
-static gboolean parse_address(const char *name, const char *value, QfsOptions *options, GError **error) {
+static gboolean parse_address(const char *name, const char *value, QfsOptions *options,
+                              GError **error) {
   const char *colon = strrchr(value, ':'), *port = colon != NULL ? colon + 1 : value;
-  g_autofree char *host = colon != NULL ? g_strndup(value, (gsize)(colon - value)) : g_strdup("127.0.0.1");
+  g_autofree char *host =
+      colon != NULL ? g_strndup(value, (gsize)(colon - value)) : g_strdup("127.0.0.1");
   const gsize len = strlen(host);
   const gboolean in_brackets = len > 2 && host[0] == '[' && host[len - 1] == ']';
   if (in_brackets) {
@@ -128,7 +131,9 @@ static gboolean parse_address(const char *name, const char *value, QfsOptions *o
   struct addrinfo *found = NULL;
   if (!g_ascii_string_to_unsigned(port, 10, 0, G_MAXUINT16, NULL, NULL) || *host == '\0' ||
       getaddrinfo(host, port, &hints, &found) != 0)
-    return fail(error, "option %s=%s: neither a port (0 to 65535) nor ADDRESS:PORT, such as 127.0.0.1:9400", name, value);
+    return fail(
+        error, "option %s=%s: neither a port (0 to 65535) nor ADDRESS:PORT, such as 127.0.0.1:9400",
+        name, value);
   memcpy(&options->metrics, found->ai_addr, found->ai_addrlen);
   options->metrics_len = found->ai_addrlen;
   freeaddrinfo(found);
@@ -191,9 +196,9 @@ static gboolean add_named(QfsOptions *options, const char *name, const char *val
 }
 
 static gboolean add_flag(QfsOptions *options, const char *name, GError **error) {
-  static const char *const need_value[] = {"store",           "nodes",  "replicas", "timeout",
-                                           "tombstone_grace", "scrub_period", "cached_names", "engine", "fsname", "log",
-                                           "metrics", "size"};
+  static const char *const need_value[] = {
+      "store",        "nodes",  "replicas", "timeout", "tombstone_grace", "scrub_period",
+      "cached_names", "engine", "fsname",   "log",     "metrics",         "size"};
   if (strcmp(name, "sync") == 0)
     options->engine.sync = TRUE;
   else if (strcmp(name, "async") == 0)
@@ -207,7 +212,9 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
   else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
     return fail(error, "option %s needs a value: %s=VALUE", name, name);
   else if (strcmp(name, "remount") == 0)
-    return fail(error, "option remount: a mounted store keeps its options; unmount it, and mount it with others");
+    return fail(
+        error,
+        "option remount: a mounted store keeps its options; unmount it, and mount it with others");
   else
     return fail(error, "unknown option '%s'", name);
   return TRUE;
@@ -216,7 +223,8 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
 /* `log` is told by its absolute path. */
 static gboolean is_known_otherwise(const char *item) {
   static const char *const names[] = {"store=", "nodes=", "replicas=", "log=", "ephemeral"};
-  return in_table(item, names, G_N_ELEMENTS(names)) || g_regex_match_simple("^node[0-9]+=", item, 0, 0);
+  return in_table(item, names, G_N_ELEMENTS(names)) ||
+         g_regex_match_simple("^node[0-9]+=", item, 0, 0);
 }
 
 static gboolean add_item(QfsOptions *options, const char *item, GError **error) {
@@ -267,7 +275,9 @@ static void make_absolute(char **path) {
   *path = absolute;
 }
 
-char *qfs_options_default_store(void) { return g_build_filename(g_get_user_data_dir(), "quorumfs", "default", NULL); }
+char *qfs_options_default_store(void) {
+  return g_build_filename(g_get_user_data_dir(), "quorumfs", "default", NULL);
+}
 
 gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   QfsEngineConfig *engine = &options->engine;
@@ -305,7 +315,9 @@ gboolean qfs_options_settle(QfsOptions *options, GError **error) {
   if (engine->replicas == 0)
     engine->replicas = (engine->nodes + 1) / 2;
   if (engine->replicas > engine->nodes && options->adopts_replicas)
-    return fail(error, "option nodes=%u: the store has %u replicas of each key; give it fewer, too, as in nodes=%u,replicas=%u",
+    return fail(error,
+                "option nodes=%u: the store has %u replicas of each key; give it fewer, too, as in "
+                "nodes=%u,replicas=%u",
                 engine->nodes, engine->replicas, engine->nodes, (engine->nodes + 1) / 2);
   if (engine->replicas > engine->nodes)
     return fail(error, "option replicas=%u: there are only %u nodes", engine->replicas,

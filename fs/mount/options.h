@@ -29,17 +29,19 @@ typedef struct {
   QfsEngineConfig engine; /* nodes, replicas: 0 until given or settled; paths are owned */
   guint cached_names;     /* 0: the default */
   gboolean ephemeral;     /* `engine.store` is chosen, made and removed by who mounts */
-  char *temporary;        /* the directory for an ephemeral store, if it is there already: temporary.h */
-  gboolean existing;      /* the mount makes no store */
-  gboolean is_new;        /* the mount makes the store: set by who looked */
-  gboolean adopts_replicas; /* engine.replicas is the store's, not given */
-  char *note;             /* a line for who mounts, with its end; NULL: none */
-  char *log;              /* the file that messages go to; NULL: none */
+  char *temporary;   /* the directory for an ephemeral store, if it is there already: temporary.h */
+  gboolean existing; /* the mount makes no store */
+  gboolean is_new;   /* the mount makes the store: set by who looked */
+  gboolean adopts_replicas;        /* engine.replicas is the store's, not given */
+  char *note;                      /* a line for who mounts, with its end; NULL: none */
+  char *log;                       /* the file that messages go to; NULL: none */
   struct sockaddr_storage metrics; /* where they are served by HTTP; family AF_UNSPEC: nowhere */
   socklen_t metrics_len;
-  gboolean allow_other;   /* allow_other or allow_root is among `fuse` */
+  gboolean allow_other; /* allow_other or allow_root is among `fuse` */
   gboolean fsname_given;
-  GPtrArray *others; /* element-type char*: what was given, unescaped, but for what the store itself knows, and `log` */
+  /* element-type char*: what was given, unescaped, but for what the store itself knows, and
+   * `log` */
+  GPtrArray *others;
   GPtrArray *fuse; /* element-type char*: options for libfuse, each unescaped */
 } QfsOptions;
 
@@ -56,7 +58,8 @@ char *qfs_options_default_store(void);
  */
 gboolean qfs_options_finish(QfsOptions *options, GError **error);
 
-/* An existing store has, or is about to have, `nodes` and `replicas`: they stand in for what was not given. */
+/* An existing store has, or is about to have, `nodes` and `replicas`: they stand in for what was
+ * not given. */
 void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas);
 
 /* Fills in defaults of nodes and replicas and checks them against each other and against nodeI=. */
@@ -65,8 +68,8 @@ gboolean qfs_options_settle(QfsOptions *options, GError **error);
 /* The options for libfuse as one -o argument, escaped, the store's directory as fsname unless
  * another was given; newly allocated. */
 char *qfs_options_fuse_string(const QfsOptions *options);
-/* What was given, for -o, but for the store, what it knows itself (nodes, replicas, their places), and what only mount(8)
- * uses; newly allocated. */
+/* What was given, for -o, but for the store, what it knows itself (nodes, replicas, their places),
+ * and what only mount(8) uses; newly allocated. */
 char *qfs_options_others(const QfsOptions *options);
 /* `name`, such as "store=", and `value` for -o; newly allocated. */
 char *qfs_options_escape(const char *name, const char *value);

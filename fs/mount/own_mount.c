@@ -22,8 +22,8 @@ QfsOwnMount qfs_own_mount_at(const char *path, int device) {
 static gboolean is_connected(const QfsOwnMount *own) {
   struct pollfd poll_fd = {.fd = own->device};
   struct stat st;
-  return own->minor != 0 && fstat(own->device, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == DEV_FUSE &&
-         poll(&poll_fd, 1, 0) == 0;
+  return own->minor != 0 && fstat(own->device, &st) == 0 && S_ISCHR(st.st_mode) &&
+         st.st_rdev == DEV_FUSE && poll(&poll_fd, 1, 0) == 0;
 }
 
 int qfs_own_mount_open(const QfsOwnMount *own, const char *path) {
@@ -38,14 +38,16 @@ int qfs_own_mount_open(const QfsOwnMount *own, const char *path) {
   return -1;
 }
 
-/* As root by the descriptor, so that a mount which takes the place in this moment is safe. fusermount3 takes only a path. */
+/* As root by the descriptor, so that a mount which takes the place in this moment is safe.
+ * fusermount3 takes only a path. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error) {
   g_autofree char *itself = g_strdup_printf("/proc/self/fd/%d", root);
   gboolean ok = TRUE;
   if (geteuid() != 0) {
     ok = qfs_mountpoint_unmount(path, TRUE, error);
   } else if (umount2(itself, MNT_DETACH) != 0) {
-    g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_SYSTEM, "%s: %s", path, g_strerror(errno));
+    g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_SYSTEM, "%s: %s", path,
+                g_strerror(errno));
     ok = FALSE;
   }
   close(root);

@@ -1,8 +1,9 @@
-/* own_mount.h - the mount that this process serves, told from whatever else is mounted at its place later.
+/* own_mount.h - the mount that this process serves, told from whatever else is mounted at its place
+ * later.
  *
- * A mount can be detached while files in it are open, and another one can take its place. So a path does not name it, and
- * its device number alone does not either: the next mount gets it once this one has ended. Both together do, as long as the
- * connection to the kernel is up.
+ * A mount can be detached while files in it are open, and another one can take its place. So a path
+ * does not name it, and its device number alone does not either: the next mount gets it once this
+ * one has ended. Both together do, as long as the connection to the kernel is up.
  *
  * Any thread.
  */
@@ -20,10 +21,12 @@ typedef struct {
 /* What was mounted on `path` (absolute, symlinks resolved) a moment ago. */
 QfsOwnMount qfs_own_mount_at(const char *path, int device);
 
-/* A descriptor of the mount's root; -1: another one or none is at `path`. Asks the daemon nothing. */
+/* A descriptor of the mount's root; -1: another one or none is at `path`. Asks the daemon
+ * nothing. */
 int qfs_own_mount_open(const QfsOwnMount *own, const char *path);
 
-/* Detaches the mount that qfs_own_mount_open gave, whoever uses it, and closes `root`. The connection may have ended. */
+/* Detaches the mount that qfs_own_mount_open gave, whoever uses it, and closes `root`. The
+ * connection may have ended. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error);
 
 G_END_DECLS

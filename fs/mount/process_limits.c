@@ -5,7 +5,8 @@
 #include <string.h>
 #include <sys/resource.h>
 
-/* Measured: 14 files a node when idle, 5 more for each thread that reads; 21 threads for five nodes. */
+/* Measured: 14 files a node when idle, 5 more for each thread that reads; 21 threads for five
+ * nodes. */
 #define FILES 64
 #define FILES_OF_NODE 32
 #define THREADS 16
@@ -54,22 +55,26 @@ gboolean qfs_limits_prepare(guint nodes, GError **error) {
     const char *what, *option;
   } limits[] = {
       {RLIMIT_NOFILE, FILES + FILES_OF_NODE * nodes, 1, "open files", "-n"},
-      {RLIMIT_AS, MEMORY_BYTES + MEMORY_BYTES_OF_NODE * (guint64)nodes, 1024, "KiB of memory", "-v"},
+      {RLIMIT_AS, MEMORY_BYTES + MEMORY_BYTES_OF_NODE * (guint64)nodes, 1024, "KiB of memory",
+       "-v"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(limits); i++) {
     const rlim_t granted = raise_limit(limits[i].resource);
     if (granted == RLIM_INFINITY || granted >= limits[i].needed)
       continue;
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_MFILE,
-                "the limit of %" G_GUINT64_FORMAT " %s is too low: %u nodes need %" G_GUINT64_FORMAT "; raise it (ulimit -H %s)",
-                (guint64)granted / limits[i].unit, limits[i].what, nodes, limits[i].needed / limits[i].unit, limits[i].option);
+                "the limit of %" G_GUINT64_FORMAT " %s is too low: %u nodes need %" G_GUINT64_FORMAT
+                "; raise it (ulimit -H %s)",
+                (guint64)granted / limits[i].unit, limits[i].what, nodes,
+                limits[i].needed / limits[i].unit, limits[i].option);
     return FALSE;
   }
   const guint threads = THREADS + THREADS_OF_NODE * nodes;
   const int code = try_threads(threads);
   if (code != 0)
     g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN,
-                "%u nodes need %u threads, which cannot be started: %s; raise the limit of processes, of the user (ulimit -H -u) or "
+                "%u nodes need %u threads, which cannot be started: %s; raise the limit of "
+                "processes, of the user (ulimit -H -u) or "
                 "of the container",
                 nodes, threads, g_strerror(code));
   return code == 0;

@@ -10,7 +10,9 @@
 
 #define OPTIONS_BYTES_MAX (64 << 10)
 
-static char *file_in(const char *store) { return g_build_filename(store, "options", NULL); }
+static char *file_in(const char *store) {
+  return g_build_filename(store, "options", NULL);
+}
 
 void qfs_remount_remember(const QfsOptions *options) {
   g_autofree char *path = file_in(options->engine.store), *text = qfs_options_others(options);
@@ -22,16 +24,20 @@ void qfs_remount_remember(const QfsOptions *options) {
 char *qfs_remount_options(const QfsMount *mount) {
   if (!g_path_is_absolute(mount->source))
     return NULL;
-  g_autofree char *path = file_in(mount->source), *store = qfs_options_escape("store=", mount->source);
+  g_autofree char *path = file_in(mount->source),
+                  *store = qfs_options_escape("store=", mount->source);
   /* Anybody can mount with any source: what another user has written there is not recommended. */
-  g_autofree char *others = mount->uid == geteuid() ? qfs_plain_read(path, OPTIONS_BYTES_MAX) : NULL;
+  g_autofree char *others =
+      mount->uid == geteuid() ? qfs_plain_read(path, OPTIONS_BYTES_MAX) : NULL;
   return g_strconcat(store, others != NULL && *others != '\0' ? "," : "", others, NULL);
 }
 
 char *qfs_remount_command(const QfsMount *mount) {
   g_autofree char *options = qfs_remount_options(mount);
-  g_autofree char *word = qfs_shell_word(options != NULL ? options : "store=DIR"), *path = qfs_shell_word(mount->path);
+  g_autofree char *word = qfs_shell_word(options != NULL ? options : "store=DIR"),
+                  *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
-  const gboolean is_missing = access(mount->path, F_OK) != 0 && errno == ENOENT; /* it went with the mount */
+  /* it went with the mount */
+  const gboolean is_missing = access(mount->path, F_OK) != 0 && errno == ENOENT;
   return g_strdup_printf("%s mount %s-o %s %s", program, is_missing ? "-c " : "", word, path);
 }

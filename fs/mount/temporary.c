@@ -15,15 +15,17 @@
 #define PREFIX "quorumfs-"
 #define SUFFIX_LEN 6
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk) { return remove(path); }
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk) {
+  return remove(path);
+}
 
 void qfs_temporary_remove(const char *dir) {
   if (dir != NULL && nftw(dir, remove_entry, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) != 0)
     g_warning("%s: %s", dir, g_strerror(errno));
 }
 
-/* A descriptor that holds the lock of the directory `path`; -1: it has an owner that lives and we don't `wait`, it was just
- * removed, or it is none of ours. */
+/* A descriptor that holds the lock of the directory `path`; -1: it has an owner that lives and we
+ * don't `wait`, it was just removed, or it is none of ours. */
 static int lock(const char *path, gboolean wait) {
   const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   struct stat st;
@@ -45,7 +47,9 @@ static void unmount_below(const char *dir) {
   }
 }
 
-static gboolean is_ours(const char *name) { return g_str_has_prefix(name, PREFIX) && strlen(name) == strlen(PREFIX) + SUFFIX_LEN; }
+static gboolean is_ours(const char *name) {
+  return g_str_has_prefix(name, PREFIX) && strlen(name) == strlen(PREFIX) + SUFFIX_LEN;
+}
 
 gboolean qfs_temporary_has(const char *path) {
   g_autofree char *dir = g_path_get_dirname(path), *name = g_path_get_basename(dir);
@@ -78,7 +82,8 @@ char *qfs_temporary_make(GError **error) {
   for (;;) {
     g_autofree char *path = g_build_filename(g_get_tmp_dir(), PREFIX "XXXXXX", NULL);
     if (g_mkdtemp(path) == NULL) {
-      g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "%s: %s", path, g_strerror(errno));
+      g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno), "%s: %s", path,
+                  g_strerror(errno));
       return NULL;
     }
     if (lock(path, TRUE) >= 0)

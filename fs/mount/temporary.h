@@ -1,7 +1,7 @@
 /* temporary.h - the directory of an ephemeral store, which nothing outlives for long.
  *
- * It is locked while a process that uses it lives. So the next one to be made finds those of processes that were killed, and
- * removes them, with the dead mounts in them.
+ * It is locked while a process that uses it lives. So the next one to be made finds those of
+ * processes that were killed, and removes them, with the dead mounts in them.
  * Threading: the main thread.
  */
 #pragma once
@@ -10,8 +10,8 @@
 
 G_BEGIN_DECLS
 
-/* Makes and locks one below the directory for temporary files; newly allocated. The lock is held as long as this process, or
- * one that it forks, lives. */
+/* Makes and locks one below the directory for temporary files; newly allocated. The lock is held as
+ * long as this process, or one that it forks, lives. */
 char *qfs_temporary_make(GError **error);
 /* Is what is mounted at `path` in such a directory: does it belong to a command, as a test? */
 gboolean qfs_temporary_has(const char *path);

@@ -3,15 +3,15 @@
  * LOOKUP always asks the engine; GETATTR answers from the inode's record while that is known to be
  * current (this daemon is the only writer, so it stays so until something here changes it).
  */
-#include "fs/util/acl.h"
 #include "fs/kernel/atime.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/handle.h"
-#include "fs/kernel/readers_and_truncation.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/pages.h"
+#include "fs/kernel/readers_and_truncation.h"
+#include "fs/ops/ops_control.h"
+#include "fs/util/acl.h"
 
 #include <string.h>
 #include <sys/statvfs.h>
@@ -119,7 +119,8 @@ static void find_by_number(QfsCall *call, guint64 number);
 static void numbered_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
-    qfs_call_reply_status(call, "lookup by handle", request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
+    qfs_call_reply_status(call, "lookup by handle",
+                          request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
     return;
   }
   if (call->flags) { /* ".." */
@@ -128,7 +129,8 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_mutex_lock(&fs->lock);
-  call->inode = qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
+  call->inode =
+      qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   g_mutex_unlock(&fs->lock);
   call->run = run_found;
   run_found(call);
@@ -185,19 +187,20 @@ static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
 
 /* Who has opened the file, and is about to read it. */
 static gboolean begins_to_read(const QfsHandle *handle, pid_t thread) {
-  return handle->kind == QFS_HANDLE_READER && handle->pinned && handle->next_offset == 0 && handle->thread == thread &&
-         g_get_monotonic_time() < handle->pin_until_us;
+  return handle->kind == QFS_HANDLE_READER && handle->pinned && handle->next_offset == 0 &&
+         handle->thread == thread && g_get_monotonic_time() < handle->pin_until_us;
 }
 
-/* Whoever maps a file asks for its size before, and the kernel has that of the `>` already. A `>` is mostly over in a moment, and
- * then both agree again: who asks by stat(2) or fstat(2) waits for that. Not lseek(2), which names the handle (`fi`): the kernel
- * has locked the file meanwhile. */
+/* Whoever maps a file asks for its size before, and the kernel has that of the `>` already. A `>`
+ * is mostly over in a moment, and then both agree again: who asks by stat(2) or fstat(2) waits for
+ * that. Not lseek(2), which names the handle (`fi`): the kernel has locked the file meanwhile. */
 static gboolean waits_for_truncation_locked(QfsCall *call) {
   if (call->waited || call->has_handle)
     return FALSE;
   for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    if (!handle->truncates || handle->kept || handle->closed || g_get_monotonic_time() - handle->active_us >= QFS_OPEN_WAIT_US ||
+    if (!handle->truncates || handle->kept || handle->closed ||
+        g_get_monotonic_time() - handle->active_us >= QFS_OPEN_WAIT_US ||
         qfs_thread_is_beside(handle->thread, call->thread))
       continue;
     qfs_call_park_locked(call, call->inode, QFS_OPEN_WAIT_US);
@@ -208,12 +211,13 @@ static gboolean waits_for_truncation_locked(QfsCall *call) {
 
 /* A `>` that writes nothing for a while has emptied the file. */
 static gboolean has_emptied(const QfsHandle *handle) {
-  return handle->replacing && handle->truncates && g_get_monotonic_time() - handle->active_us >= QFS_ACTIVE_US;
+  return handle->replacing && handle->truncates &&
+         g_get_monotonic_time() - handle->active_us >= QFS_ACTIVE_US;
 }
 
-/* tar, cp and rsync ask for the size first. So beside a `>` that is about to write stat(2) tells the value before, and who has
- * just opened the file is told the version that he is going to read. TRUE: `st` is for who asked alone, and the kernel keeps its
- * own size (pages.h). */
+/* tar, cp and rsync ask for the size first. So beside a `>` that is about to write stat(2) tells
+ * the value before, and who has just opened the file is told the version that he is going to read.
+ * TRUE: `st` is for who asked alone, and the kernel keeps its own size (pages.h). */
 static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct stat *st) {
   QfsRecord *shown = inode->record;
   const QfsHandle *reader = NULL;
@@ -226,7 +230,8 @@ static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct s
   }
   if (reader != NULL && !qfs_meeting_whole_locked(inode, &shown))
     shown = reader->pin;
-  if (shown == NULL || inode->record == NULL || (shown == inode->record && !qfs_inode_is_truncated_locked(inode)))
+  if (shown == NULL || inode->record == NULL ||
+      (shown == inode->record && !qfs_inode_is_truncated_locked(inode)))
     return FALSE;
   qfs_inode_set_version(&shown->attr, st);
   return TRUE;
@@ -321,8 +326,9 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
   if (inode != NULL && inode->emptied_by != 0 && inode->emptied_by != fuse_req_ctx(req)->pid)
     inode->watched_until_us = g_get_monotonic_time() + QFS_WATCHED_US;
-  if (inode != NULL && inode->blocked == 0 && inode->dropping == 0 && inode->known >= QFS_KNOWN_ATTRS &&
-      (timeout = qfs_inode_attr_timeout_locked(inode)) != 0 && qfs_inode_attr_locked(fs, inode, &st)) {
+  if (inode != NULL && inode->blocked == 0 && inode->dropping == 0 &&
+      inode->known >= QFS_KNOWN_ATTRS && (timeout = qfs_inode_attr_timeout_locked(inode)) != 0 &&
+      qfs_inode_attr_locked(fs, inode, &st)) {
     /* the usual case, without a call */
     qfs_inode_unref_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
@@ -385,11 +391,12 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
   run_setattr(call);
 }
 
-/* chmod of a file whose access list is not known for certain looks at it first. Lock held; TRUE: released. */
+/* chmod of a file whose access list is not known for certain looks at it first. Lock held; TRUE:
+ * released. */
 static gboolean get_acl_first_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
-  if ((call->mask & QFS_ATTR_MODE) == 0 || !inode->named || inode->pending || inode->known != QFS_KNOWN_NOTHING ||
-      call->attempts++ >= 16)
+  if ((call->mask & QFS_ATTR_MODE) == 0 || !inode->named || inode->pending ||
+      inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= 16)
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   g_mutex_unlock(&call->fs->lock);
@@ -397,16 +404,21 @@ static gboolean get_acl_first_unlock(QfsCall *call) {
   return TRUE;
 }
 
-/* The extended attributes when `call` is a chmod of a file with an access list; else NULL: they stay. */
+/* The extended attributes when `call` is a chmod of a file with an access list; else NULL: they
+ * stay. */
 static GBytes *acl_after_locked(const QfsCall *call) {
   const QfsRecord *record = call->inode->record;
-  return (call->mask & QFS_ATTR_MODE) && record != NULL ? qfs_acl_chmod(record->xattrs, call->attr.mode) : NULL;
+  return (call->mask & QFS_ATTR_MODE) && record != NULL
+             ? qfs_acl_chmod(record->xattrs, call->attr.mode)
+             : NULL;
 }
 
-/* The size is that of an emptied file. And who empties a file and gives it a time, as cp -p does, is to find that time afterwards. */
+/* The size is that of an emptied file. And who empties a file and gives it a time, as cp -p does,
+ * is to find that time afterwards. */
 static gboolean comes_after_truncation_locked(const QfsCall *call) {
   const GList *l = call->inode->handles.head;
-  for (; l != NULL && (call->mask & (QFS_ATTR_SIZE | QFS_ATTR_MTIME)) == QFS_ATTR_MTIME; l = l->next) {
+  for (; l != NULL && (call->mask & (QFS_ATTR_SIZE | QFS_ATTR_MTIME)) == QFS_ATTR_MTIME;
+       l = l->next) {
     const QfsHandle *handle = l->data;
     if (handle->truncates && handle->owes && qfs_thread_is_beside(handle->thread, call->thread))
       return TRUE;
@@ -418,7 +430,9 @@ static void run_setattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode, comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
+  if (qfs_call_settle_first_unlock(call, inode,
+                                   comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL
+                                                                       : QFS_PUBLISH_CREATION))
     return;
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);
@@ -455,7 +469,8 @@ static void run_setattr(QfsCall *call) {
 static gint64 to_ns(struct timespec time) {
   static const gint64 max_s = G_MAXINT64 / G_GINT64_CONSTANT(1000000000);
   if (time.tv_sec >= max_s || time.tv_sec < -max_s)
-    return time.tv_sec > 0 ? max_s * G_GINT64_CONSTANT(1000000000) : -max_s * G_GINT64_CONSTANT(1000000000);
+    return time.tv_sec > 0 ? max_s * G_GINT64_CONSTANT(1000000000)
+                           : -max_s * G_GINT64_CONSTANT(1000000000);
   return (gint64)time.tv_sec * G_GINT64_CONSTANT(1000000000) + time.tv_nsec;
 }
 
@@ -555,7 +570,8 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
   QfsRecord *record = NULL;
   QfsRequest *request = NULL;
   qfs_atime_note_locked(fs, inode, 0);
-  if (inode->record != NULL && (inode->known != QFS_KNOWN_NOTHING || inode->key == NULL || inode->replica))
+  if (inode->record != NULL &&
+      (inode->known != QFS_KNOWN_NOTHING || inode->key == NULL || inode->replica))
     record = qfs_record_ref(inode->record); /* a listing's symlink has its target */
   else if (inode->key != NULL)
     request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
@@ -571,8 +587,8 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
 
 /* --- statfs --- */
 
-/* A disk that nodes share counts once. What is left holds every value K times. What is kept for root is neither used nor
- * available, as on the disk itself. */
+/* A disk that nodes share counts once. What is left holds every value K times. What is kept for
+ * root is neither used nor available, as on the disk itself. */
 static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
   guint64 total = 0, available = 0, reserved = 0, records = 0;
   for (guint i = 0; i < status->nodes; i++) {

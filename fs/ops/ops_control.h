@@ -16,19 +16,20 @@ gboolean qfs_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node, cons
 void qfs_keys_lookup(QfsCall *call, const char *key); /* the inode's key, below .quorumfs */
 void qfs_keys_getattr(QfsCall *call);                 /* call->inode, which is a replica's */
 /* The children of `dir` behind `after`, at most `limit`; 0 or an errno. */
-int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit, GPtrArray **out_entries,
-                  gboolean *out_more);
+int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
+                  GPtrArray **out_entries, gboolean *out_more);
 
 /* ops_rpc.c: call->handle, size, offset. FALSE: the read changes nothing. */
 gboolean qfs_rpc_read_call(QfsCall *call);
-void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs); /* fits QfsControlChanged */
+/* fits QfsControlChanged */
+void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs);
 
-void qfs_control_lookup(QfsCall *call);     /* call->dir, call->name */
-void qfs_control_open_call(QfsCall *call);  /* call->inode, call->fi */
-void qfs_control_read_call(QfsCall *call);  /* call->handle, size, offset */
+void qfs_control_lookup(QfsCall *call);    /* call->dir, call->name */
+void qfs_control_open_call(QfsCall *call); /* call->inode, call->fi */
+void qfs_control_read_call(QfsCall *call); /* call->handle, size, offset */
 void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle,
                            struct fuse_pollhandle *ph); /* any handle; takes `ph` over */
-void qfs_control_write_call(QfsCall *call); /* call->handle, data, offset */
+void qfs_control_write_call(QfsCall *call);             /* call->handle, data, offset */
 
 /* ops_attr.c; sends the entry and ends the call. */
 void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry);

@@ -1,17 +1,19 @@
 /* ops_dir.c - listing directories.
  *
- * A handle holds one page of the engine's list, and perhaps the next one, never the directory. Cookies are ordinals: 1 and 2
- * are "." and "..", entry i is i + 3. The sequence goes on by name, so changes on the way skip
- * nothing; for seekdir the handle keeps the name at which each page before the one in memory began. A reply never crosses a
- * page, so that what the kernel asks again (it could not deliver all) is still in memory.
+ * A handle holds one page of the engine's list, and perhaps the next one, never the directory.
+ * Cookies are ordinals: 1 and 2 are "." and "..", entry i is i + 3. The sequence goes on by name,
+ * so changes on the way skip nothing; for seekdir the handle keeps the name at which each page
+ * before the one in memory began. A reply never crosses a page, so that what the kernel asks again
+ * (it could not deliver all) is still in memory.
  *
  * READDIRPLUS hands out inodes from a page that may be older than the last change in the
  * directory: then only inodes that are known (and so current) are handed out, and other names
  * without one; the kernel looks those up when it needs them.
  *
- * Who reads on behind the first page gets the next one read ahead, by the thread that answered, while the caller works on
- * what it got. A page that was read ahead is used if nothing changed in the directory since it was asked for, as if it
- * had been asked for just now; else it is thrown away and asked for again.
+ * Who reads on behind the first page gets the next one read ahead, by the thread that answered,
+ * while the caller works on what it got. A page that was read ahead is used if nothing changed in
+ * the directory since it was asked for, as if it had been asked for just now; else it is thrown
+ * away and asked for again.
  *
  * Threading: the handle by its own lock; the kernel sends one request per open directory at a
  * time, except after an interrupted one.
@@ -19,8 +21,8 @@
 #include "fs/kernel/atime.h"
 #include "fs/kernel/handle.h"
 #include "fs/kernel/names.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/paths.h"
+#include "fs/ops/ops_control.h"
 
 #include <string.h>
 
@@ -39,11 +41,11 @@ typedef struct {
   guint64 first;
   char *key, *after;
   guint64 changes, generation; /* the directory's, and of fs, when it was asked for */
-  gboolean dropped;   /* dir->lock: nobody wants it any more */
-  gboolean here;      /* dir->lock: the engine has answered */
-  GPtrArray *entries; /* dir->lock: NULL: there was no good answer */
-  gboolean more;      /* dir->lock */
-  GSList *calls;      /* dir->lock: of QfsCall: run again when it is here */
+  gboolean dropped;            /* dir->lock: nobody wants it any more */
+  gboolean here;               /* dir->lock: the engine has answered */
+  GPtrArray *entries;          /* dir->lock: NULL: there was no good answer */
+  gboolean more;               /* dir->lock */
+  GSList *calls;               /* dir->lock: of QfsCall: run again when it is here */
 } Ahead;
 
 struct QfsDirHandle {
@@ -56,7 +58,7 @@ struct QfsDirHandle {
   guint64 first;      /* lock: ordinal of entries[0] */
   gboolean more;      /* lock: something follows the page */
   guint64 changes;    /* lock: inode->changes when the page was asked for */
-  guint64 generation;     /* lock: fs->generation then */
+  guint64 generation; /* lock: fs->generation then */
   Ahead *ahead;       /* lock: NULL: nothing was asked for */
 };
 
@@ -192,7 +194,8 @@ static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboo
   dir->entries = entries;
   dir->first = first;
   dir->more = more;
-  /* What follows is counted from here: the page may have more or fewer names than when it was read last. */
+  /* What follows is counted from here: the page may have more or fewer names than when it was read
+   * last. */
   while (dir->marks->len > 0 && g_array_index(dir->marks, Mark, dir->marks->len - 1).first > first)
     g_array_set_size(dir->marks, dir->marks->len - 1);
   if (more && entries->len > 0) {
@@ -211,8 +214,9 @@ static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
 
 /* --- answers --- */
 
-/* Attributes for one entry of a READDIRPLUS, or a nodeid of 0. So, too, for what the kernel knows already: told again it
- * would forget the access list, and `ls -l` would have it ask for that of each file. */
+/* Attributes for one entry of a READDIRPLUS, or a nodeid of 0. So, too, for what the kernel knows
+ * already: told again it would forget the access list, and `ls -l` would have it ask for that of
+ * each file. */
 static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean link,
                        struct fuse_entry_param *entry) {
   g_mutex_lock(&fs->lock);
@@ -228,17 +232,20 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
   entry->attr.st_mode = record->attr.mode;
   if (record->kind == QFS_KIND_DIRECTORY)
     entry->attr.st_mode = S_IFDIR | (record->attr.mode & 07777);
-  else if (record->kind == QFS_KIND_SYMLINK || (record->kind == QFS_KIND_LINK && dir->inode->control))
+  else if (record->kind == QFS_KIND_SYMLINK ||
+           (record->kind == QFS_KIND_LINK && dir->inode->control))
     entry->attr.st_mode = S_IFLNK | 0777;
   else if (record->kind == QFS_KIND_VALUE)
     entry->attr.st_mode = S_IFREG | (record->attr.mode & 07777);
-  if (link && !dir->inode->control && (known == NULL || !qfs_inode_was_told_locked(known, record->key))) {
+  if (link && !dir->inode->control &&
+      (known == NULL || !qfs_inode_was_told_locked(known, record->key))) {
     if (known != NULL && known->dropping > 0) {
       /* Its size can't be told now: pages.h. */
     } else if (known != NULL && (known->pending || known->known != QFS_KNOWN_NOTHING)) {
       qfs_inode_entry_locked(fs, known, entry);
     } else if (current && !qfs_record_is_link(record)) {
-      QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ATTRS, dir->generation, FALSE);
+      QfsInode *inode =
+          qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ATTRS, dir->generation, FALSE);
       if (inode->dropping == 0)
         qfs_inode_entry_locked(fs, inode, entry);
       qfs_inode_unref_locked(fs, inode);
@@ -258,10 +265,10 @@ typedef struct {
 static gboolean add(Reply *reply, const char *name, const struct fuse_entry_param *entry,
                     off_t next) {
   gsize space = reply->size - reply->used;
-  gsize need =
-      reply->plus
-          ? fuse_add_direntry_plus(reply->req, reply->buf + reply->used, space, name, entry, next)
-          : fuse_add_direntry(reply->req, reply->buf + reply->used, space, name, &entry->attr, next);
+  gsize need = reply->plus ? fuse_add_direntry_plus(reply->req, reply->buf + reply->used, space,
+                                                    name, entry, next)
+                           : fuse_add_direntry(reply->req, reply->buf + reply->used, space, name,
+                                               &entry->attr, next);
   if (need > space)
     return FALSE;
   reply->used += need;
@@ -277,7 +284,9 @@ static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie
   if (*cookie != 1)
     return;
   g_mutex_lock(&fs->lock);
-  const QfsInode *parent = dir->inode->named && !dir->inode->control ? qfs_paths_parent_locked(fs, dir->inode->key) : NULL;
+  const QfsInode *parent = dir->inode->named && !dir->inode->control
+                               ? qfs_paths_parent_locked(fs, dir->inode->key)
+                               : NULL;
   entry.attr.st_ino = parent != NULL ? parent->st_ino : FUSE_ROOT_ID;
   g_mutex_unlock(&fs->lock);
   if (add(reply, "..", &entry, FIRST_COOKIE))
@@ -328,11 +337,11 @@ static void answer(QfsCall *call, QfsDirHandle *dir) {
 
 /* --- reading ahead --- */
 
-/* The page behind the one in memory, if that is not the first and nobody looked beyond it yet; NULL: nothing is to be
- * asked for. Lock dir->lock. */
+/* The page behind the one in memory, if that is not the first and nobody looked beyond it yet;
+ * NULL: nothing is to be asked for. Lock dir->lock. */
 static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
-  if (dir->ahead != NULL || dir->entries == NULL || !dir->more || dir->first == 0 || dir->inode->control ||
-      g_atomic_int_get(&fs->closing))
+  if (dir->ahead != NULL || dir->entries == NULL || !dir->more || dir->first == 0 ||
+      dir->inode->control || g_atomic_int_get(&fs->closing))
     return NULL;
   const Mark *next = &g_array_index(dir->marks, Mark, dir->marks->len - 1);
   if (next->first != dir->first + dir->entries->len)
@@ -394,7 +403,8 @@ static void ask_ahead(Ahead *ahead) {
 /* Would the engine answer the same now? Lock fs->lock. */
 static gboolean is_as_new_locked(const QfsFs *fs, const Ahead *ahead) {
   const QfsInode *inode = ahead->dir->inode;
-  return ahead->entries != NULL && inode->named && ahead->changes == inode->changes && ahead->generation == fs->generation;
+  return ahead->entries != NULL && inode->named && ahead->changes == inode->changes &&
+         ahead->generation == fs->generation;
 }
 
 /* --- fetching --- */
@@ -424,8 +434,8 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   run_readdir(call);
 }
 
-/* Takes what was read ahead, which begins at call->page_first. TRUE: it is the page in memory now, or the call runs again
- * when it is here. Lock dir->lock, released if TRUE. */
+/* Takes what was read ahead, which begins at call->page_first. TRUE: it is the page in memory now,
+ * or the call runs again when it is here. Lock dir->lock, released if TRUE. */
 static gboolean take_ahead_unlock(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
@@ -525,7 +535,8 @@ static void run_readdir(QfsCall *call) {
   }
   guint node;
   const char *key;
-  if (dir->inode->control && dir->entries == NULL && !qfs_keys_is_dir(call->fs, dir->inode, &node, &key))
+  if (dir->inode->control && dir->entries == NULL &&
+      !qfs_keys_is_dir(call->fs, dir->inode, &node, &key))
     take_page(dir, control_entries(call->fs, dir->inode), 0, FALSE);
   /* Everything before a page boundary may have shrunk meanwhile; go on at most so many pages. */
   if (has_page_locked(dir, ordinal) || call->attempts++ > dir->marks->len + 1) {
@@ -559,7 +570,8 @@ static void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
   start(req, ino, size, offset, fi, TRUE);
 }
 
-/* --- fsyncdir: which names are in it is told by the records of all of them, and when they changed by its own --- */
+/* --- fsyncdir: which names are in it is told by the records of all of them, and when they changed
+ * by its own --- */
 
 #define STORE_ATTEMPTS 8
 
@@ -572,7 +584,8 @@ static void run_fsyncdir(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
     QfsInode *made = l->data;
-    if (made->parent == call->inode && qfs_call_settle_first_unlock(call, made, QFS_PUBLISH_CREATION))
+    if (made->parent == call->inode &&
+        qfs_call_settle_first_unlock(call, made, QFS_PUBLISH_CREATION))
       return; /* runs again */
   }
   if (call->inode->times_dirty && call->attempts++ < STORE_ATTEMPTS) {

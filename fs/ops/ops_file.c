@@ -2,9 +2,9 @@
  * the ENOSYS that libfuse answers makes the kernel stop sending it. */
 #include "fs/kernel/atime.h"
 #include "fs/kernel/former.h"
+#include "fs/kernel/pages.h"
 #include "fs/kernel/readers_and_truncation.h"
 #include "fs/ops/ops_control.h"
-#include "fs/kernel/pages.h"
 #include "fs/ops/xattr_stored.h"
 
 #include <fcntl.h>
@@ -13,7 +13,9 @@
 #define ATTEMPTS_MAX 16
 
 /* By way of the page cache: pages.h. */
-static gboolean is_cached(const QfsCall *call) { return call->fi.lock_owner == 0; }
+static gboolean is_cached(const QfsCall *call) {
+  return call->fi.lock_owner == 0;
+}
 
 /* --- read --- */
 
@@ -81,7 +83,8 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   *out_ask = FALSE;
   *out_pinned = FALSE;
   if (handle->pinned && !fill) {
-    /* Who is slow to begin, and could not be given a newer version, still sees that of its open, whole. */
+    /* Who is slow to begin, and could not be given a newer version, still sees that of its open,
+     * whole. */
     gboolean first = offset == 0 && handle->pin != NULL;
     if (offset == handle->next_offset && (first || g_get_monotonic_time() < handle->pin_until_us)) {
       *out_pinned = TRUE;
@@ -158,9 +161,10 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   run_read(call);
 }
 
-/* The READ is its handle's first, and is better answered with what who opens the file now would get than with the version of the
- * open, or with whatever is there than with the nothing of a new file; or it begins or goes on with a pass of which nothing is pinned any more, for example because somebody has appended:
- * then with the newest. */
+/* The READ is its handle's first, and is better answered with what who opens the file now would get
+ * than with the version of the open, or with whatever is there than with the nothing of a new file;
+ * or it begins or goes on with a pass of which nothing is pinned any more, for example because
+ * somebody has appended: then with the newest. */
 static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
   const QfsHandle *handle = call->handle;
   *out_record = handle->inode->record;
@@ -181,14 +185,16 @@ static void renew_pin(QfsCall *call) {
   GSList *pins = NULL;
   QfsRecord *record, *still;
   g_mutex_lock(&fs->lock);
-  for (guint i = 0; i < ATTEMPTS_MAX && wants_newer_locked(call, &record) && record != NULL && handle->pin != record &&
-                    (inode->known == QFS_KNOWN_ALL || record != inode->record);
+  for (guint i = 0;
+       i < ATTEMPTS_MAX && wants_newer_locked(call, &record) && record != NULL &&
+       handle->pin != record && (inode->known == QFS_KNOWN_ALL || record != inode->record);
        i++) {
     qfs_record_ref(record);
     g_mutex_unlock(&fs->lock);
     qfs_engine_pin(fs->engine, record->object);
     g_mutex_lock(&fs->lock);
-    if (wants_newer_locked(call, &still) && still == record) { /* else its parts may be gone already */
+    /* else its parts may be gone already */
+    if (wants_newer_locked(call, &still) && still == record) {
       pins = qfs_handle_unpin_locked(handle, pins);
       handle->pinned = TRUE;
       handle->pin = record;
@@ -207,8 +213,9 @@ static gboolean get_newest_first(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsRecord *record;
   g_mutex_lock(&fs->lock);
-  gboolean get = wants_newer_locked(call, &record) && record == inode->record && inode->key != NULL && !inode->pending &&
-                 inode->known != QFS_KNOWN_ALL && !call->got && call->attempts < ATTEMPTS_MAX;
+  gboolean get = wants_newer_locked(call, &record) && record == inode->record &&
+                 inode->key != NULL && !inode->pending && inode->known != QFS_KNOWN_ALL &&
+                 !call->got && call->attempts < ATTEMPTS_MAX;
   QfsRequest *request = get ? qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL) : NULL;
   g_mutex_unlock(&fs->lock);
   if (get)
@@ -228,7 +235,8 @@ static void run_read(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   if (fill && qfs_pages_fill_waits_unlock(call))
     return;
-  if (call->inode->key == NULL && call->inode->known != QFS_KNOWN_ALL && !handle->pinned) { /* former.h */
+  /* former.h */
+  if (call->inode->key == NULL && call->inode->known != QFS_KNOWN_ALL && !handle->pinned) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
     return;
@@ -280,9 +288,9 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   QfsInode *inode = handle->inode;
   g_mutex_lock(&fs->lock);
   QfsRecord *record = inode->record;
-  gboolean fast = !handle->pinned && inode->key != NULL && inode->cuts == NULL && inode->cached_write == NULL && inode->known == QFS_KNOWN_ALL &&
-                  record != NULL && record->tail_offset == 0 &&
-                  g_bytes_get_size(record->tail) == record->attr.size;
+  gboolean fast = !handle->pinned && inode->key != NULL && inode->cuts == NULL &&
+                  inode->cached_write == NULL && inode->known == QFS_KNOWN_ALL && record != NULL &&
+                  record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size;
   if (fast) {
     qfs_record_ref(record);
     qfs_meeting_active_locked(handle);
@@ -299,7 +307,8 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   gsize from = MIN((guint64)offset, len);
   fuse_reply_buf(req, bytes != NULL ? bytes + from : NULL, MIN(size, len - from));
   qfs_record_unref(record);
-  qfs_operations_note(qfs_control_operations(fs->control), QFS_OPERATION_READ, qfs_session_request(NULL));
+  qfs_operations_note(qfs_control_operations(fs->control), QFS_OPERATION_READ,
+                      qfs_session_request(NULL));
   return TRUE;
 }
 
@@ -346,7 +355,8 @@ static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pi
     qfs_inode_clear_debts_locked(inode);
     qfs_inode_settle_pending_locked(fs, inode);
   }
-  if (!handle->truncates || !call->replacing) /* in place: who reads the value that a > has replaced goes on with that */
+  /* in place: who reads the value that a > has replaced goes on with that */
+  if (!handle->truncates || !call->replacing)
     *pins = qfs_inode_renew_pins_locked(fs, inode, handle->begun, *pins);
   else
     qfs_meeting_replaced_locked(call, request);
@@ -383,7 +393,8 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   }
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
-  drop = request->status == QFS_OK && !is_cached(call) && qfs_pages_outdated_locked(fs, inode, write_answer, call);
+  drop = request->status == QFS_OK && !is_cached(call) &&
+         qfs_pages_outdated_locked(fs, inode, write_answer, call);
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
@@ -432,9 +443,11 @@ static void run_write(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  const gboolean replaces = handle->replacing && !call->fi.writepage; /* what a mapping writes back is no `>` */
+  /* what a mapping writes back is no `>` */
+  const gboolean replaces = handle->replacing && !call->fi.writepage;
   const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;
-  if (qfs_call_settle_first_unlock(call, inode, is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
+  if (qfs_call_settle_first_unlock(call, inode,
+                                   is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
   if (!handle->cached && qfs_former_follow_unlock(call))
     return;
@@ -494,7 +507,8 @@ static void run_fsync(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode, call->handle->owes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
+  if (qfs_call_settle_first_unlock(call, inode,
+                                   call->handle->owes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
     return;
   if (inode->key == NULL || inode->control) {
     g_mutex_unlock(&fs->lock);

@@ -1,13 +1,15 @@
 /* ops_keys.c - what is below .quorumfs/nodes/I/keys, as inodes: see ops_control.h.
  *
- * An inode here has the record that the latest LOOKUP or GETATTR found; nothing is cached, neither by the kernel (all
- * timeouts are 0, files are direct) nor here. The replica is read by the session's thread, without fs->lock. */
+ * An inode here has the record that the latest LOOKUP or GETATTR found; nothing is cached, neither
+ * by the kernel (all timeouts are 0, files are direct) nor here. The replica is read by the
+ * session's thread, without fs->lock. */
 #include "fs/ops/ops_control.h"
 
 #include <string.h>
 
 gboolean qfs_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node, const char **out_key) {
-  return inode->control && qfs_control_parse_key(fs->control, qfs_control_path(inode), out_node, out_key);
+  return inode->control &&
+         qfs_control_parse_key(fs->control, qfs_control_path(inode), out_node, out_key);
 }
 
 /* What is there now; 0 or an errno. */
@@ -61,8 +63,8 @@ void qfs_keys_getattr(QfsCall *call) {
   }
 }
 
-int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit, GPtrArray **out_entries,
-                  gboolean *out_more) {
+int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
+                  GPtrArray **out_entries, gboolean *out_more) {
   guint node;
   const char *key;
   g_autoptr(GPtrArray) rows = NULL;

@@ -1,12 +1,12 @@
 /* ops_link.c - link: another name of a file.
  *
- * The first time the file's inode changes its key (names.h), so nothing may be under way there: what the engine gets
- * afterwards has the new one.
+ * The first time the file's inode changes its key (names.h), so nothing may be under way there:
+ * what the engine gets afterwards has the new one.
  */
 #include "fs/kernel/handle.h"
 #include "fs/kernel/names.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/pages.h"
+#include "fs/ops/ops_control.h"
 
 #include <string.h>
 
@@ -55,7 +55,8 @@ static void run_link(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if ((!call->holding && qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION)) || qfs_call_hold_unlock(call, inode, NULL))
+  if ((!call->holding && qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION)) ||
+      qfs_call_hold_unlock(call, inode, NULL))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);
   request->key2 = g_steal_pointer(&key2);
@@ -73,4 +74,6 @@ static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const cha
     run_link(call);
 }
 
-void qfs_ops_link_init(struct fuse_lowlevel_ops *ops) { ops->link = op_link; }
+void qfs_ops_link_init(struct fuse_lowlevel_ops *ops) {
+  ops->link = op_link;
+}

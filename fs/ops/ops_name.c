@@ -1,7 +1,8 @@
 /* ops_name.c - names: mkdir, mknod, symlink, unlink, rmdir, rename; link: ops_link.c.
  *
- * What loses its last name while it is open, be it by unlink or by a rename over it, stays readable and writable: in the
- * same step its record goes to a hidden key "/orphan/N", removed when the kernel forgets the inode (or at the next mount).
+ * What loses its last name while it is open, be it by unlink or by a rename over it, stays readable
+ * and writable: in the same step its record goes to a hidden key "/orphan/N", removed when the
+ * kernel forgets the inode (or at the next mount).
  */
 #include "fs/kernel/former.h"
 #include "fs/kernel/handle.h"
@@ -110,8 +111,9 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
 
 /* --- removing --- */
 
-/* Where the file goes if it loses its last name in `dir` now: a hidden key, newly allocated, if it is open, or may be in a
- * moment (former.h O3); else it becomes a former one, and goes nowhere. `inode` may be NULL. */
+/* Where the file goes if it loses its last name in `dir` now: a hidden key, newly allocated, if it
+ * is open, or may be in a moment (former.h O3); else it becomes a former one, and goes nowhere.
+ * `inode` may be NULL. */
 static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   if (inode == NULL)
     return NULL;
@@ -133,7 +135,8 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   if (inode != NULL) {
     inode->blocked--;
     if (request->status == QFS_OK && inode->named)
-      qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record, call->generation);
+      qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
+                                  call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
     pins = qfs_former_begin_locked(inode, request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, inode);
@@ -164,9 +167,10 @@ static void run_remove(QfsCall *call) {
     qfs_call_reply_errno(call, error);
     return;
   }
-  if (inode != NULL && ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
-                                            qfs_former_get_first_unlock(call, inode))) ||
-                        qfs_call_hold_unlock(call, inode, NULL)))
+  if (inode != NULL &&
+      ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+                           qfs_former_get_first_unlock(call, inode))) ||
+       qfs_call_hold_unlock(call, inode, NULL)))
     return;
   char *keep = keep_locked(fs, call->dir, inode);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
@@ -204,7 +208,8 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
   if (!(call->flags & QFS_RENAME_EXCHANGE)) {
     if (target != NULL && target->named)
-      qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced, call->generation);
+      qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
+                                  call->generation);
     qfs_inode_lose_name_locked(fs, source, request->key);
     qfs_inode_take_name_locked(fs, source, request->key2);
   } else if (target->named && source->named) {
@@ -296,7 +301,8 @@ static void run_rename(QfsCall *call) {
   request->flags = call->flags;
   request->keep = keep;
   if (call->flags & QFS_RENAME_WHITEOUT)
-    describe_locked(call, S_IFCHR, 0, request); /* mode 0, device 0/0: an overlay takes the name for deleted */
+    /* mode 0, device 0/0: an overlay takes the name for deleted */
+    describe_locked(call, S_IFCHR, 0, request);
   qfs_call_submit_mutation_unlock(call, source, request, rename_done);
 }
 
@@ -307,7 +313,8 @@ static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
   call->dir2 = qfs_inode_get(call->fs, newparent);
   call->name = g_strdup(name);
   call->name2 = g_strdup(newname);
-  call->flags = (flags & RENAME_NOREPLACE ? QFS_RENAME_NOREPLACE : 0) | (flags & RENAME_EXCHANGE ? QFS_RENAME_EXCHANGE : 0) |
+  call->flags = (flags & RENAME_NOREPLACE ? QFS_RENAME_NOREPLACE : 0) |
+                (flags & RENAME_EXCHANGE ? QFS_RENAME_EXCHANGE : 0) |
                 (flags & RENAME_WHITEOUT ? QFS_RENAME_WHITEOUT : 0);
   if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0)
     qfs_call_reply_errno(call, EINVAL);

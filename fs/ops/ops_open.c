@@ -2,10 +2,10 @@
  */
 #include "fs/kernel/atime.h"
 #include "fs/kernel/former.h"
-#include "fs/kernel/readers_and_truncation.h"
 #include "fs/kernel/names.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/pages.h"
+#include "fs/kernel/readers_and_truncation.h"
+#include "fs/ops/ops_control.h"
 
 #include <fcntl.h>
 #include <string.h>
@@ -47,10 +47,11 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
-  /* The kernel sets the size to 0 a moment before it asks for attributes again: others' stat(2) would find an empty file. That
-   * costs another request, so it is done only where others look. */
-  const gboolean empties = !create && handle->truncates && call->inode->told != 0 &&
-                           g_get_monotonic_time() < MAX(call->inode->watched_until_us, call->inode->contended_until_us);
+  /* The kernel sets the size to 0 a moment before it asks for attributes again: others' stat(2)
+   * would find an empty file. That costs another request, so it is done only where others look. */
+  const gboolean empties =
+      !create && handle->truncates && call->inode->told != 0 &&
+      g_get_monotonic_time() < MAX(call->inode->watched_until_us, call->inode->contended_until_us);
   if (handle->truncates)
     call->inode->emptied_by = call->thread;
   if (empties)
@@ -152,12 +153,16 @@ static void park_open_unlock(QfsCall *call) {
   g_mutex_unlock(&call->fs->lock);
 }
 
-/* There is nothing to cache, and who waits for what will be appended reads that better past the cache. */
-static gboolean is_empty_locked(const QfsInode *inode) { return inode->record != NULL && inode->record->attr.size == 0; }
+/* There is nothing to cache, and who waits for what will be appended reads that better past the
+ * cache. */
+static gboolean is_empty_locked(const QfsInode *inode) {
+  return inode->record != NULL && inode->record->attr.size == 0;
+}
 
-/* Past the page cache where that is wished, or somebody writes past it, or the inode is a former one, as its writers are handles of
- * another (former.h O2): if the kernel interrupts a read(2) between its look at the page and that at the size, the write may fall
- * in between (pages.h). No `>` waits for such a reader: its version is pinned. */
+/* Past the page cache where that is wished, or somebody writes past it, or the inode is a former
+ * one, as its writers are handles of another (former.h O2): if the kernel interrupts a read(2)
+ * between its look at the page and that at the size, the write may fall in between (pages.h). No
+ * `>` waits for such a reader: its version is pinned. */
 static void open_reader_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (qfs_meeting_waits_locked(call)) {
@@ -165,7 +170,8 @@ static void open_reader_unlock(QfsCall *call) {
     return;
   }
   gboolean direct = qfs_inode_is_contended_locked(inode) || (call->fi.flags & O_DIRECT) != 0 ||
-                    qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) || inode->key == NULL;
+                    qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) ||
+                    inode->key == NULL;
   /* Who gets a version pinned needs its bytes. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
     return;
@@ -183,8 +189,9 @@ static void open_reader_unlock(QfsCall *call) {
     handle->pin = g_steal_pointer(&call->pin);
     handle->pin_until_us = handle->active_us + QFS_PIN_US;
   }
-  /* A READ makes the kernel ask for attributes again by itself. Nobody tells it to: that would void an answer about
-   * the size that is on its way, and a reader that needs it, for another one is truncating, would find nothing. */
+  /* A READ makes the kernel ask for attributes again by itself. Nobody tells it to: that would void
+   * an answer about the size that is on its way, and a reader that needs it, for another one is
+   * truncating, would find nothing. */
   qfs_atime_note_locked(call->fs, inode, call->fi.flags);
   answer_unlock(call, handle);
 }
@@ -245,18 +252,21 @@ static void run_open(QfsCall *call) {
     qfs_meeting_look(call);
     g_mutex_lock(&fs->lock);
   }
-  if (access == O_RDWR && !truncates && !call->cuts && qfs_meeting_waits_locked(call)) { /* for a value instead of none */
+  /* for a value instead of none */
+  if (access == O_RDWR && !truncates && !call->cuts && qfs_meeting_waits_locked(call)) {
     park_open_unlock(call);
     return;
   }
   const QfsPublish publish = truncates ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION;
   if (qfs_call_settle_first_unlock(call, inode, access == O_RDWR ? publish : QFS_PUBLISH_NOTHING))
     return;
-  if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) { /* the answer to CREATE tells the size */
+  /* the answer to CREATE tells the size */
+  if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  if (access == O_WRONLY && truncates && inode->key == NULL && qfs_meeting_waits_locked(call)) { /* former.h O2 */
+  /* former.h O2 */
+  if (access == O_WRONLY && truncates && inode->key == NULL && qfs_meeting_waits_locked(call)) {
     park_open_unlock(call);
     return;
   }
@@ -333,7 +343,8 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   }
   g_mutex_lock(&fs->lock);
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-  call->inode = qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, TRUE);
+  call->inode =
+      qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, TRUE);
   int access = call->fi.flags & O_ACCMODE;
   QfsHandleKind kind = access == O_RDONLY   ? QFS_HANDLE_READER
                        : access == O_WRONLY ? QFS_HANDLE_WRITER
@@ -427,7 +438,8 @@ static void run_create(QfsCall *call) {
     call->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
     qfs_inode_child_attr_locked(fs, call->dir, mode, call->uid, call->gid, &call->attr);
   }
-  if (inode == NULL && !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY && !qfs_fs_is_tight(fs)) {
+  if (inode == NULL && !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
+      !qfs_fs_is_tight(fs)) {
     create_pending_unlock(call, key);
     g_free(key);
     return;

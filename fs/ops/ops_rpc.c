@@ -1,17 +1,20 @@
-/* ops_rpc.c - `quorumfs put` and `delete` (control_rpc.c) as the kernel comes to see them: the name gets another inode, as if a
- * file had been renamed over it, so that who has the old value open, or is opening it, reads that to its end (former.h).
+/* ops_rpc.c - `quorumfs put` and `delete` (control_rpc.c) as the kernel comes to see them: the name
+ * gets another inode, as if a file had been renamed over it, so that who has the old value open, or
+ * is opening it, reads that to its end (former.h).
  */
 #include "fs/kernel/former.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/paths.h"
+#include "fs/ops/ops_control.h"
 
 /* --- before: the file is held, and its bytes are kept --- */
 
 static void run_rpc(QfsCall *call);
 
-static void answer(gpointer call) { qfs_call_reply_data(call); }
+static void answer(gpointer call) {
+  qfs_call_reply_data(call);
+}
 
 static void carried_out(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
@@ -32,7 +35,8 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
     qfs_notify_fence(fs->notify, answer, call);
 }
 
-/* The kernel may come to know the file while it is replaced: it has an inode from now on, which is held. */
+/* The kernel may come to know the file while it is replaced: it has an inode from now on, which is
+ * held. */
 static void file_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
@@ -54,7 +58,8 @@ static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
   }
   if (inode == NULL || !S_ISREG(inode->mode))
     return FALSE;
-  if ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_NOTHING) || qfs_former_get_first_unlock(call, inode))) ||
+  if ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_NOTHING) ||
+                          qfs_former_get_first_unlock(call, inode))) ||
       qfs_call_hold_unlock(call, inode, NULL))
     return TRUE;
   qfs_former_prepare_locked(call->fs, inode);
@@ -129,7 +134,8 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (!own)
     forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
-  if (inode != NULL && inode->pending) { /* nothing of it is cached: it goes on as what was published */
+  /* nothing of it is cached: it goes on as what was published */
+  if (inode != NULL && inode->pending) {
     qfs_inode_clear_debts_locked(inode);
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
@@ -144,4 +150,6 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   qfs_fs_drop_pins(fs, pins);
 }
 
-void qfs_fs_key_changed(const char *key, gpointer fs) { qfs_rpc_changed(key, NULL, fs); }
+void qfs_fs_key_changed(const char *key, gpointer fs) {
+  qfs_rpc_changed(key, NULL, fs);
+}

@@ -1,11 +1,12 @@
 /* ops_space.c - the space of a file: fallocate, and where its holes are.
  *
- * Nothing is reserved: a file takes what its bytes take. Zeros and holes are made by one put as long as the range is no
- * longer than PIECE; a longer one is several, which skip what is a hole already.
+ * Nothing is reserved: a file takes what its bytes take. Zeros and holes are made by one put as
+ * long as the range is no longer than PIECE; a longer one is several, which skip what is a hole
+ * already.
  */
 #include "fs/kernel/handle.h"
-#include "fs/ops/ops_control.h"
 #include "fs/kernel/pages.h"
+#include "fs/ops/ops_control.h"
 
 #include <fcntl.h>
 #include <linux/falloc.h>
@@ -29,7 +30,8 @@ static QfsCall *call_new(fuse_req_t req, QfsCallRun run, const struct fuse_file_
 /* The engine's answer makes the record current. Lock held; TRUE: released, and `then` follows. */
 static gboolean get_first_unlock(QfsCall *call, QfsCallDone then) {
   QfsInode *inode = call->inode;
-  if (inode->key == NULL || inode->pending || inode->known == QFS_KNOWN_ALL || call->attempts >= ATTEMPTS_MAX)
+  if (inode->key == NULL || inode->pending || inode->known == QFS_KNOWN_ALL ||
+      call->attempts >= ATTEMPTS_MAX)
     return FALSE;
   call->attempts++;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
@@ -89,8 +91,9 @@ static void seek_on(gpointer data) {
   qfs_call_run(data);
 }
 
-/* What was stored through a shared mapping is known to the kernel alone until its pages are written back, which
- * dropping them does; the kernel does not do it before it asks for holes. Lock held; TRUE: released, and it runs again. */
+/* What was stored through a shared mapping is known to the kernel alone until its pages are written
+ * back, which dropping them does; the kernel does not do it before it asks for holes. Lock held;
+ * TRUE: released, and it runs again. */
 static gboolean write_back_first_unlock(QfsCall *call) {
   gboolean mappable = FALSE;
   for (const GList *at = call->inode->handles.head; at != NULL && !mappable; at = at->next)
@@ -106,8 +109,8 @@ static gboolean write_back_first_unlock(QfsCall *call) {
 static void run_seek(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_ALL) || write_back_first_unlock(call) ||
-      get_first_unlock(call, record_got))
+  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_ALL) ||
+      write_back_first_unlock(call) || get_first_unlock(call, record_got))
     return;
   QfsRecord *record = call->inode->record;
   guint64 size = record != NULL ? record->attr.size : 0;
@@ -125,7 +128,8 @@ static void run_seek(QfsCall *call) {
     qfs_call_reply_errno(call, ENXIO);
 }
 
-static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence, struct fuse_file_info *fi) {
+static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
+                     struct fuse_file_info *fi) {
   QfsCall *call = call_new(req, run_seek, fi);
   call->offset = (guint64)offset;
   call->flags = (guint)whence;
@@ -135,7 +139,8 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence, s
     run_seek(call);
 }
 
-/* --- fallocate: [offset, offset + size) is what is left to do; `mask`: the flags of the WRITE --- */
+/* --- fallocate: [offset, offset + size) is what is left to do; `mask`: the flags of the WRITE
+ * --- */
 
 static void write_piece_unlock(QfsCall *call, guint64 length, guint flags);
 
@@ -241,8 +246,8 @@ static void touched(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "fallocate", request->status);
 }
 
-/* Space is not reserved: the time of the last change is all that changes. An emptied or new file has that of its open, and is not
- * stored for this. */
+/* Space is not reserved: the time of the last change is all that changes. An emptied or new file
+ * has that of its open, and is not stored for this. */
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&call->fs->lock);

@@ -1,5 +1,6 @@
-/* ops_xattr.c - extended attributes. Those in the table below are virtual: computed when asked for, never listed,
- * never stored. All names that begin with "user.quorumfs." are theirs; a record holds the others (xattr_stored.c). */
+/* ops_xattr.c - extended attributes. Those in the table below are virtual: computed when asked for,
+ * never listed, never stored. All names that begin with "user.quorumfs." are theirs; a record holds
+ * the others (xattr_stored.c). */
 #include "fs/kernel/handle.h"
 #include "fs/ops/ops_control.h"
 #include "fs/ops/read_version.h"
@@ -11,7 +12,8 @@
 
 typedef struct {
   const char *name; /* behind the prefix */
-  /* Of the current version `record`; newly allocated, NULL: the file has none. Or NULL: it can't be read. */
+  /* Of the current version `record`; newly allocated, NULL: the file has none. Or NULL: it can't be
+   * read. */
   char *(*of_record)(const QfsRecord *record);
   /* Of the key, without its record; blocks on replicas. Or NULL. */
   char *(*of_key)(QfsFs *fs, const char *key);
@@ -58,8 +60,8 @@ static void append_node(QfsFs *fs, GString *text, guint node, const char *key, g
     return;
   g_string_append_printf(text, "%s%u=", text->len > 0 ? " " : "", node);
   if (has)
-    g_string_append_printf(text, "%s%" G_GUINT64_FORMAT, record->kind == QFS_KIND_TOMBSTONE ? "deleted:" : "",
-                           record->timestamp);
+    g_string_append_printf(text, "%s%" G_GUINT64_FORMAT,
+                           record->kind == QFS_KIND_TOMBSTONE ? "deleted:" : "", record->timestamp);
   else
     g_string_append(text, status == QFS_OK ? "none" : status == QFS_NO_QUORUM ? "down" : "failed");
 }
@@ -193,11 +195,13 @@ static int tell_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) 
   return 0;
 }
 
-static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void *argument, struct fuse_file_info *fi,
-                     unsigned flags, const void *in, size_t in_size, size_t out_size) {
+static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void *argument,
+                     struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+                     size_t out_size) {
   QfsReadVersion version;
   int error = ENOSYS; /* the kernel says ENOTTY */
-  if ((flags & FUSE_IOCTL_DIR) == 0 && command == QFS_IOCTL_READ_VERSION && out_size >= sizeof version)
+  if ((flags & FUSE_IOCTL_DIR) == 0 && command == QFS_IOCTL_READ_VERSION &&
+      out_size >= sizeof version)
     error = tell_read_version(fuse_req_userdata(req), qfs_handle_of(fi), &version);
   if (error != 0)
     fuse_reply_err(req, error);
@@ -207,7 +211,8 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void 
 
 /* ---- set ---- */
 
-static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags) {
+static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
+                        size_t size, int flags) {
   if (is_own(name))
     fuse_reply_err(req, EPERM);
   else

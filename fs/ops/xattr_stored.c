@@ -1,13 +1,15 @@
-/* xattr_stored.c - extended attributes that a record holds: all that are not virtual, POSIX ACLs among them.
+/* xattr_stored.c - extended attributes that a record holds: all that are not virtual, POSIX ACLs
+ * among them.
  *
- * A change reads the record's list and replaces it whole (QFS_ATTR_XATTRS); while it is under way the inode is blocked
- * (inode.h I4), so that no other change of the list comes in between. Other changes of the file keep its list.
+ * A change reads the record's list and replaces it whole (QFS_ATTR_XATTRS); while it is under way
+ * the inode is blocked (inode.h I4), so that no other change of the list comes in between. Other
+ * changes of the file keep its list.
  * Threading: any session thread.
  */
 #include "fs/ops/xattr_stored.h"
-#include "fs/util/acl.h"
 #include "fs/kernel/former.h"
 #include "fs/ops/ops_control.h"
+#include "fs/util/acl.h"
 
 #include <string.h>
 #include <sys/xattr.h>
@@ -58,15 +60,20 @@ static gboolean get_first_unlock(QfsCall *call, GBytes **out) {
 
 static gboolean is_supported(const char *name) {
   return g_str_has_prefix(name, "user.") || g_str_has_prefix(name, "trusted.") ||
-         g_str_has_prefix(name, "security.") || strcmp(name, QFS_ACL_ACCESS) == 0 || strcmp(name, QFS_ACL_DEFAULT) == 0;
+         g_str_has_prefix(name, "security.") || strcmp(name, QFS_ACL_ACCESS) == 0 ||
+         strcmp(name, QFS_ACL_DEFAULT) == 0;
 }
 
 /* --- get and list --- */
 
-/* Without SELinux the kernel asks us for labels: `ls -l` for each file, unless it hears that there are none at all. */
-static gboolean is_label(const char *name) { return name != NULL && strcmp(name, "security.selinux") == 0; }
+/* Without SELinux the kernel asks us for labels: `ls -l` for each file, unless it hears that there
+ * are none at all. */
+static gboolean is_label(const char *name) {
+  return name != NULL && strcmp(name, "security.selinux") == 0;
+}
 
-static void reply_bytes(fuse_req_t req, const char *name, const void *bytes, gsize len, gsize space) {
+static void reply_bytes(fuse_req_t req, const char *name, const void *bytes, gsize len,
+                        gsize space) {
   if (bytes == NULL)
     fuse_reply_err(req, is_label(name) ? EOPNOTSUPP : ENODATA);
   else if (space == 0)
@@ -93,7 +100,8 @@ static void run_get(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_autoptr(GBytes) list = NULL;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_NOTHING) || get_first_unlock(call, &list))
+  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_NOTHING) ||
+      get_first_unlock(call, &list))
     return;
   g_mutex_unlock(&fs->lock);
   if (!qfs_call_claim(call)) {
@@ -104,8 +112,8 @@ static void run_get(QfsCall *call) {
   qfs_call_end(call);
 }
 
-/* `name` NULL: all names. The usual case is answered without a call: the kernel asks for security.capability at each
- * O_TRUNC. */
+/* `name` NULL: all names. The usual case is answered without a call: the kernel asks for
+ * security.capability at each O_TRUNC. */
 void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space) {
   QfsFs *fs = fuse_req_userdata(req);
   g_autoptr(GBytes) list = NULL;
@@ -177,7 +185,8 @@ static void run_change(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   g_mutex_lock(&fs->lock);
-  if (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) || get_first_unlock(call, &list))
+  if (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+      get_first_unlock(call, &list))
     return;
   if (inode->record == NULL) {
     g_mutex_unlock(&fs->lock);
@@ -216,7 +225,8 @@ static void run_change(QfsCall *call) {
   qfs_call_submit_mutation_unlock(call, inode, request, changed);
 }
 
-static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *value, QfsXattrHow how) {
+static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *value,
+                   QfsXattrHow how) {
   QfsCall *call = qfs_call_new(req, run_change);
   call->inode = qfs_inode_get(call->fs, ino);
   call->name = g_strdup(name);
@@ -268,7 +278,8 @@ gboolean qfs_stored_drop_capability_unlock(QfsCall *call) {
   return TRUE;
 }
 
-void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, gsize len, int flags) {
+void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
+                         gsize len, int flags) {
   gsize name_len = strlen(name);
   if (!is_supported(name))
     fuse_reply_err(req, EOPNOTSUPP);

@@ -80,9 +80,10 @@ gboolean qfs_acl_to_mode(const void *value, gsize len, mode_t *mode) {
   return plain;
 }
 
-/* The kernel's order (posix_acl_permission): the named user, then whichever of the groups allows it, then the others. */
-gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guint want, QfsAclIsMember is_member,
-                        gconstpointer user_data) {
+/* The kernel's order (posix_acl_permission): the named user, then whichever of the groups allows
+ * it, then the others. */
+gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guint want,
+                        QfsAclIsMember is_member, gconstpointer user_data) {
   g_autofree Acl *acl = copy(value, len);
   const gsize n = count(len);
   const Entry *class = group_class(acl, n);
@@ -93,7 +94,8 @@ gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guin
     const guint perm = perm_of(entry), id = GUINT32_FROM_LE(entry->id);
     if (tag_of(entry) == USER && id == uid)
       return (perm & mask & want) == want;
-    if ((tag_of(entry) == GROUP_OBJ && is_member(gid, user_data)) || (tag_of(entry) == GROUP && is_member(id, user_data))) {
+    if ((tag_of(entry) == GROUP_OBJ && is_member(gid, user_data)) ||
+        (tag_of(entry) == GROUP && is_member(id, user_data))) {
       in_some_group = TRUE;
       if ((perm & want) == want)
         return (mask & want) == want;
@@ -121,7 +123,8 @@ GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode) {
   if (group != NULL)
     set_perm(group, mode >> 3);
   GBytes *list = NULL;
-  qfs_xattrs_change(xattrs, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list); /* of the same length: it fits */
+  /* of the same length: it fits */
+  qfs_xattrs_change(xattrs, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);
   return list;
 }
 
@@ -159,7 +162,8 @@ GBytes *qfs_acl_inherit(GBytes *dir, mode_t umask, mode_t *mode) {
   GBytes *list = NULL, *all = NULL;
   if (!plain)
     qfs_xattrs_change(NULL, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);
-  if (S_ISDIR(*mode) && qfs_xattrs_change(list, QFS_ACL_DEFAULT, value, len, QFS_XATTR_SET, &all) == 0) {
+  if (S_ISDIR(*mode) &&
+      qfs_xattrs_change(list, QFS_ACL_DEFAULT, value, len, QFS_XATTR_SET, &all) == 0) {
     g_clear_pointer(&list, g_bytes_unref);
     list = all;
   }

@@ -12,8 +12,8 @@ static char *find_in(const guint8 *note, const guint8 *end) {
   while (end - note >= (gssize)sizeof(ElfW(Nhdr))) { /* padding may lead beyond the end */
     const ElfW(Nhdr) *header = (const void *)note;
     const guint8 *name = note + sizeof *header, *id = name + ((header->n_namesz + 3) & ~3U);
-    if (header->n_type == NT_GNU_BUILD_ID && header->n_namesz == sizeof "GNU" && memcmp(name, "GNU", sizeof "GNU") == 0 &&
-        header->n_descsz >= BYTES_TOLD) {
+    if (header->n_type == NT_GNU_BUILD_ID && header->n_namesz == sizeof "GNU" &&
+        memcmp(name, "GNU", sizeof "GNU") == 0 && header->n_descsz >= BYTES_TOLD) {
       GString *text = g_string_new(NULL);
       for (guint i = 0; i < BYTES_TOLD; i++)
         g_string_append_printf(text, "%02x", id[i]);

@@ -14,14 +14,14 @@
 
 #define FLUSH_US G_USEC_PER_SEC
 
-static gint to_system;         /* atomic */
-static gboolean verbose;       /* constant */
-static char *mount;            /* constant; NULL: not known */
-static QfsLogFile *file;       /* constant; NULL: none */
-static GMutex lock;            /* protects what follows */
-static GQueue kept;            /* of char *: the latest lines */
+static gint to_system;   /* atomic */
+static gboolean verbose; /* constant */
+static char *mount;      /* constant; NULL: not known */
+static QfsLogFile *file; /* constant; NULL: none */
+static GMutex lock;      /* protects what follows */
+static GQueue kept;      /* of char *: the latest lines */
 static char *last_fault;
-static gint64 last_fault_us;   /* 0: all were refusals */
+static gint64 last_fault_us; /* 0: all were refusals */
 
 static int priority_of(GLogLevelFlags level) {
   if (level & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL))
@@ -34,8 +34,11 @@ static int priority_of(GLogLevelFlags level) {
 }
 
 static const char *name_of(int priority) {
-  static const char *const names[] = {
-      [LOG_ERR] = "error", [LOG_WARNING] = "warning", [LOG_NOTICE] = "notice", [LOG_INFO] = "info", [LOG_DEBUG] = "debug"};
+  static const char *const names[] = {[LOG_ERR] = "error",
+                                      [LOG_WARNING] = "warning",
+                                      [LOG_NOTICE] = "notice",
+                                      [LOG_INFO] = "info",
+                                      [LOG_DEBUG] = "debug"};
   return names[priority];
 }
 
@@ -56,9 +59,11 @@ static void keep(const char *line, gboolean is_fault, gboolean is_refusal, gint6
 /* FALSE: there is no journal. `key` may be NULL. */
 static gboolean put_in_journal(int priority, const char *text, const char *key) {
   const char level[] = {(char)('0' + priority), '\0'};
-  const guint64 number = g_str_has_prefix(text, "node ") ? g_ascii_strtoull(text + strlen("node "), NULL, 10) : 0;
+  const guint64 number =
+      g_str_has_prefix(text, "node ") ? g_ascii_strtoull(text + strlen("node "), NULL, 10) : 0;
   g_autofree char *node = g_strdup_printf("%" G_GUINT64_FORMAT, number);
-  GLogField fields[6] = {{"MESSAGE", text, -1}, {"PRIORITY", level, -1}, {"SYSLOG_IDENTIFIER", "quorumfs", -1}};
+  GLogField fields[6] = {
+      {"MESSAGE", text, -1}, {"PRIORITY", level, -1}, {"SYSLOG_IDENTIFIER", "quorumfs", -1}};
   gsize count = 3;
   if (mount != NULL)
     fields[count++] = (GLogField){"QUORUMFS_MOUNT", mount, -1};
@@ -74,7 +79,8 @@ static void put(int priority, const char *text, const char *key, gboolean is_ref
   const gint64 now_us = g_get_real_time();
   g_autoptr(GDateTime) now = g_date_time_new_from_unix_local(now_us / G_USEC_PER_SEC);
   g_autofree char *time = now != NULL ? g_date_time_format(now, "%Y-%m-%dT%H:%M:%S%:z") : NULL;
-  g_autofree char *line = g_strdup_printf("%s %s: %s", time != NULL ? time : "-", name_of(priority), text);
+  g_autofree char *line =
+      g_strdup_printf("%s %s: %s", time != NULL ? time : "-", name_of(priority), text);
   const gboolean is_fault = priority <= LOG_WARNING, in_background = g_atomic_int_get(&to_system);
   keep(line, is_fault, is_refusal, now_us);
   if (file != NULL)
@@ -133,7 +139,8 @@ void qfs_log_init(gboolean be_verbose, const char *mountpoint) {
     qfs_log_to_system();
 }
 
-/* What GLib says before it ends the process, as of an assertion that fails: nobody reads standard error any more. */
+/* What GLib says before it ends the process, as of an assertion that fails: nobody reads standard
+ * error any more. */
 static void write_last_words(const char *text) {
   g_autofree char *line = g_strdup(text);
   g_strdelimit(line, "\n\r\t", ' ');

@@ -17,7 +17,8 @@ struct QfsLogFile {
   GCond changed;
   GString *waiting; /* lock: lines that are not taken by the thread yet */
   guint n_waiting;  /* lock: how many */
-  guint missed;     /* lock: lines after these that are not in the file, and of which it does not tell yet */
+  /* lock: lines after these that are not in the file, and of which it does not tell yet */
+  guint missed;
   guint told;       /* lock: lines that are missing, and of which those that wait tell */
   gboolean writing; /* lock: the thread has lines */
 };
@@ -48,7 +49,9 @@ QfsLogFile *qfs_log_file_open(const char *path, GError **error) {
   return file;
 }
 
-const char *qfs_log_file_path(const QfsLogFile *file) { return file->path; }
+const char *qfs_log_file_path(const QfsLogFile *file) {
+  return file->path;
+}
 
 /* G1. Where no new file can be made the former one goes on. */
 static void follow_path(QfsLogFile *file) {
@@ -145,7 +148,8 @@ void qfs_log_file_add(QfsLogFile *file, const char *line) {
 void qfs_log_file_flush(QfsLogFile *file, gint64 patience_us) {
   const gint64 until_us = g_get_monotonic_time() + patience_us;
   g_mutex_lock(&file->lock);
-  while ((file->waiting->len > 0 || file->writing) && g_cond_wait_until(&file->changed, &file->lock, until_us))
+  while ((file->waiting->len > 0 || file->writing) &&
+         g_cond_wait_until(&file->changed, &file->lock, until_us))
     ;
   g_mutex_unlock(&file->lock);
 }

@@ -4,14 +4,16 @@
 #include <sys/stat.h>
 
 char *qfs_shell_word(const char *text) {
-  return g_regex_match_simple("^[A-Za-z0-9_./+@%:,=-]+$", text, 0, 0) ? g_strdup(text) : g_shell_quote(text);
+  return g_regex_match_simple("^[A-Za-z0-9_./+@%:,=-]+$", text, 0, 0) ? g_strdup(text)
+                                                                      : g_shell_quote(text);
 }
 
 char *qfs_shell_program(void) {
   g_autofree char *installed = g_find_program_in_path("quorumfs");
   struct stat by_name, own;
-  const gboolean is_own = installed != NULL && stat(installed, &by_name) == 0 && stat("/proc/self/exe", &own) == 0 &&
-                          by_name.st_ino == own.st_ino && by_name.st_dev == own.st_dev;
+  const gboolean is_own = installed != NULL && stat(installed, &by_name) == 0 &&
+                          stat("/proc/self/exe", &own) == 0 && by_name.st_ino == own.st_ino &&
+                          by_name.st_dev == own.st_dev;
   g_autofree char *path = is_own ? NULL : g_file_read_link("/proc/self/exe", NULL);
   return path != NULL ? qfs_shell_word(path) : g_strdup("quorumfs");
 }

@@ -60,7 +60,8 @@ static void append(GByteArray *out, const char *name, const void *value, gsize l
     g_byte_array_append(out, value, (guint)len);
 }
 
-int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize len, QfsXattrHow how, GBytes **out) {
+int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize len, QfsXattrHow how,
+                      GBytes **out) {
   gsize old_len;
   gboolean exists = qfs_xattrs_find(list, name, &old_len) != NULL;
   g_assert(strlen(name) >= 1 && strlen(name) <= G_MAXUINT8 && len <= QFS_XATTR_VALUE_MAX);
@@ -85,7 +86,8 @@ int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize l
   }
   if (!put)
     append(bytes, name, value, len);
-  if (value != NULL && (bytes->len > QFS_XATTRS_MAX || names + strlen(name) + 1 > QFS_XATTR_NAMES_MAX)) {
+  if (value != NULL &&
+      (bytes->len > QFS_XATTRS_MAX || names + strlen(name) + 1 > QFS_XATTR_NAMES_MAX)) {
     g_byte_array_unref(bytes);
     return ENOSPC;
   }
@@ -98,7 +100,8 @@ GByteArray *qfs_xattrs_names(GBytes *list, gboolean trusted) {
   GByteArray *names = g_byte_array_new();
   Entry entry;
   for (gsize at = 0; next(list, &at, &entry);) {
-    gboolean hidden = entry.name_len >= strlen(prefix) && memcmp(entry.name, prefix, strlen(prefix)) == 0;
+    gboolean hidden =
+        entry.name_len >= strlen(prefix) && memcmp(entry.name, prefix, strlen(prefix)) == 0;
     if (hidden && !trusted)
       continue;
     g_byte_array_append(names, entry.name, (guint)entry.name_len);

@@ -1,16 +1,17 @@
 /* chunk_file.c - see chunk_file.h.
  *
- *   written -> named by an entry or a row -> removed, by the open transaction -> leaving, until that is on stable storage -> free
+ *   written -> named by an entry or a row -> removed, by the open transaction -> leaving, until
+ *   that is on stable storage -> free
  *
- * Free blocks are taken from the end of their list, where the lowest of those that came together lie last: what is written in
- * one go lies in one piece, too.
+ * Free blocks are taken from the end of their list, where the lowest of those that came together
+ * lie last: what is written in one go lies in one piece, too.
  */
 #include "storage/files/chunk_file.h"
 
 #include "storage/broken.h"
-#include "storage/record/checksum.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
+#include "storage/record/checksum.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,10 +30,12 @@ struct QfsBlocks {
   gboolean is_writer;
 
   /* writer */
-  int fd;             /* the same file, for what SQLite's VFS can't do; -1: behind another file system layer there is none */
-  gsize unsent;       /* bytes written since the kernel was last told to begin with them */
-  GArray *owners;     /* guint32 of each block of the file: B6 */
-  gboolean is_synced; /* all that was written is on stable storage */
+  /* the same file, for what SQLite's VFS can't do; -1: behind another file system layer there is
+   * none */
+  int fd;
+  gsize unsent;              /* bytes written since the kernel was last told to begin with them */
+  GArray *owners;            /* guint32 of each block of the file: B6 */
+  gboolean is_synced;        /* all that was written is on stable storage */
   GArray *free, *holes;      /* guint64 blocks: free ones, with space on the disk and without */
   GArray *leaving, *removed; /* guint64 blocks */
   gboolean knows_no_holes;   /* the file system */
@@ -41,10 +44,16 @@ struct QfsBlocks {
 };
 
 /* Owners. What is greater stands for a chunk. */
-enum { UNKNOWN, NOBODY /* free, or on its way there */, DISPUTED /* stays as it is until the next opening */, FIRST_OWNER };
+enum {
+  UNKNOWN,
+  NOBODY /* free, or on its way there */,
+  DISPUTED /* stays as it is until the next opening */,
+  FIRST_OWNER
+};
 
 static guint32 owner_of(const QfsChunk *chunk) {
-  const guint64 id[] = {chunk->object.placement, chunk->object.unique, chunk->index, chunk->version};
+  const guint64 id[] = {chunk->object.placement, chunk->object.unique, chunk->index,
+                        chunk->version};
   return MAX((guint32)qfs_digest(id, sizeof id), FIRST_OWNER);
 }
 
@@ -104,8 +113,8 @@ GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) 
   if (len == 0 || len > QFS_CHUNK_SIZE || qfs_place_block(place) > G_MAXINT32 || !open_file(blocks))
     return NULL;
   g_autofree guint8 *bytes = g_malloc(len);
-  const int code = blocks->file->pMethods->xRead(blocks->file, bytes, (int)len,
-                                                 (sqlite3_int64)(qfs_place_block(place) * QFS_CHUNK_SIZE));
+  const int code = blocks->file->pMethods->xRead(
+      blocks->file, bytes, (int)len, (sqlite3_int64)(qfs_place_block(place) * QFS_CHUNK_SIZE));
   if (code == SQLITE_OK)
     return g_bytes_new_take(g_steal_pointer(&bytes), len);
   if (code != SQLITE_IOERR_SHORT_READ && out_failed != NULL)
@@ -116,11 +125,12 @@ GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) 
 gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed) {
   const QfsChunk *chunk = &placed->chunk;
   g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, NULL);
-  return bytes != NULL && placed->checksum == qfs_chunk_checksum(chunk->object, chunk->index, chunk->version,
-                                                                 chunk->seq, bytes);
+  return bytes != NULL && placed->checksum == qfs_chunk_checksum(chunk->object, chunk->index,
+                                                                 chunk->version, chunk->seq, bytes);
 }
 
-/* Each block takes memory, and a length costs nothing to who writes it. Twice, for the file may come from a larger disk. */
+/* Each block takes memory, and a length costs nothing to who writes it. Twice, for the file may
+ * come from a larger disk. */
 static gboolean is_beyond_disk(const QfsBlocks *blocks, guint64 size) {
   struct statvfs disk;
   return size > SIZE_USUAL && statvfs(blocks->path, &disk) == 0 && disk.f_blocks != 0 &&
@@ -169,7 +179,8 @@ static void send_early(QfsBlocks *blocks, gsize written) {
   blocks->unsent += written;
   if (blocks->unsent < SEND_BYTES || blocks->fd < 0 || !qfs_sqlite_replica_syncs())
     return;
-  sync_file_range(blocks->fd, 0, 0, SYNC_FILE_RANGE_WRITE); /* only a hint: a failure is the sync's to tell */
+  /* only a hint: a failure is the sync's to tell */
+  sync_file_range(blocks->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
   blocks->unsent = 0;
 }
 
@@ -178,7 +189,8 @@ static gboolean write_at(QfsBlocks *blocks, guint64 block, GBytes *bytes) {
   gconstpointer data = g_bytes_get_data(bytes, &len);
   g_assert(blocks->is_writer && len > 0 && len <= QFS_CHUNK_SIZE);
   blocks->is_synced = FALSE;
-  if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, (sqlite3_int64)(block * QFS_CHUNK_SIZE)) != SQLITE_OK)
+  if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len,
+                                     (sqlite3_int64)(block * QFS_CHUNK_SIZE)) != SQLITE_OK)
     return FALSE;
   send_early(blocks, len);
   return TRUE;
@@ -224,7 +236,9 @@ void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) 
     g_array_append_val(blocks->removed, block);
 }
 
-void qfs_blocks_remove_all(QfsBlocks *blocks) { blocks->removes_all = TRUE; }
+void qfs_blocks_remove_all(QfsBlocks *blocks) {
+  blocks->removes_all = TRUE;
+}
 
 static void leave(QfsBlocks *blocks, guint64 block) {
   if (*owner_at(blocks, block) == NOBODY)
@@ -253,7 +267,9 @@ static int falling(gconstpointer a, gconstpointer b) {
   return left > right ? -1 : left < right;
 }
 
-guint qfs_blocks_leaving(const QfsBlocks *blocks) { return blocks->leaving->len; }
+guint qfs_blocks_leaving(const QfsBlocks *blocks) {
+  return blocks->leaving->len;
+}
 
 void qfs_blocks_settled(QfsBlocks *blocks) {
   g_array_sort(blocks->leaving, falling);
@@ -263,7 +279,9 @@ void qfs_blocks_settled(QfsBlocks *blocks) {
 
 /* ---- looking for those that nobody names ---- */
 
-gboolean qfs_blocks_is_searching(const QfsBlocks *blocks) { return blocks->is_searching; }
+gboolean qfs_blocks_is_searching(const QfsBlocks *blocks) {
+  return blocks->is_searching;
+}
 
 void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
   const guint64 block = qfs_place_block(place);
@@ -288,8 +306,8 @@ void qfs_blocks_end_search(QfsBlocks *blocks) {
 
 /* `n` blocks from `first` on. */
 static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
-  if (fallocate(blocks->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(first * QFS_CHUNK_SIZE),
-                (off_t)(n * QFS_CHUNK_SIZE)) == 0)
+  if (fallocate(blocks->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                (off_t)(first * QFS_CHUNK_SIZE), (off_t)(n * QFS_CHUNK_SIZE)) == 0)
     return TRUE;
   blocks->knows_no_holes = errno == EOPNOTSUPP;
   return FALSE;
@@ -320,4 +338,3 @@ guint64 qfs_blocks_size(const QfsBlocks *blocks) {
   struct stat st;
   return stat(blocks->path, &st) == 0 ? (guint64)st.st_blocks * 512 : 0;
 }
-

@@ -22,7 +22,8 @@ static gboolean has_ended(const char *status) {
 /* It does not return to its program from the system call that it is in. */
 static gboolean is_killed(const char *status) {
   const char *pending = strstr(status, "\nSigPnd:\t");
-  return pending != NULL && (g_ascii_strtoull(pending + strlen("\nSigPnd:\t"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
+  return pending != NULL &&
+         (g_ascii_strtoull(pending + strlen("\nSigPnd:\t"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
 }
 
 /* FALSE: its name does not tell. */

@@ -1,5 +1,5 @@
-/* file_watch.c - see file_watch.h. `turn` is odd while the writer is at it; readers of the stamp take it before
- * and after. */
+/* file_watch.c - see file_watch.h. `turn` is odd while the writer is at it; readers of the stamp
+ * take it before and after. */
 #include "storage/files/file_watch.h"
 
 #include <fcntl.h>
@@ -17,14 +17,16 @@ typedef struct {
 struct QfsFileWatch {
   gatomicrefcount refs;
   char *path;
-  int fd;              /* constant: the file itself; -1: it is not to be had. Only to look at: closing it gives back no lock */
-  gboolean is_there;   /* constant */
-  int index_fd;        /* constant: the index of its log, as `fd` */
-  gint64 index_size;   /* atomic: the greatest that was seen */
-  gint64 path_us;      /* atomic: when the path was followed last */
-  guint turn;          /* atomic */
+  /* constant: the file itself; -1: it is not to be had. Only to look at: closing it gives back no
+   * lock */
+  int fd;
+  gboolean is_there; /* constant */
+  int index_fd;      /* constant: the index of its log, as `fd` */
+  gint64 index_size; /* atomic: the greatest that was seen */
+  gint64 path_us;    /* atomic: when the path was followed last */
+  guint turn;        /* atomic */
   pthread_mutex_t lock;
-  Stamp stamp;         /* lock */
+  Stamp stamp; /* lock */
 };
 
 static Stamp stamp_of(const struct stat *st) {
@@ -103,8 +105,7 @@ static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) 
   pthread_mutex_unlock(&watch->lock);
   if (found->device != known.device || found->inode != known.inode)
     return "another file is in its place";
-  const gboolean moving =
-      turn % 2 != 0 || turn != __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
+  const gboolean moving = turn % 2 != 0 || turn != __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   if (!moving && (found->size != known.size || found->changed_s != known.changed_s ||
                   found->changed_ns != known.changed_ns))
     return "somebody else wrote to the file";
@@ -112,14 +113,16 @@ static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) 
 }
 
 gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch) {
-  gint64 known = __atomic_load_n(&watch->index_size, __ATOMIC_SEQ_CST); /* before it is looked at: it may grow meanwhile */
+  /* before it is looked at: it may grow meanwhile */
+  gint64 known = __atomic_load_n(&watch->index_size, __ATOMIC_SEQ_CST);
   struct stat st;
   if (watch->index_fd < 0 || fstat(watch->index_fd, &st) != 0)
     return FALSE;
   if (st.st_size < known)
     return TRUE;
   while (st.st_size > known &&
-         !__atomic_compare_exchange_n(&watch->index_size, &known, st.st_size, FALSE, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
+         !__atomic_compare_exchange_n(&watch->index_size, &known, st.st_size, FALSE,
+                                      __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
     ;
   return FALSE;
 }
@@ -158,7 +161,8 @@ const char *qfs_file_watch_glance(QfsFileWatch *watch) {
   const gint64 since_us = coarse_us() - __atomic_load_n(&watch->path_us, __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   struct stat st;
-  if (watch->fd < 0 || since_us >= QFS_FILE_WATCH_PATH_US || fstat(watch->fd, &st) != 0 || st.st_nlink == 0)
+  if (watch->fd < 0 || since_us >= QFS_FILE_WATCH_PATH_US || fstat(watch->fd, &st) != 0 ||
+      st.st_nlink == 0)
     return qfs_file_watch_objection(watch);
   if (qfs_file_watch_is_index_cut(watch))
     return QFS_FILE_WATCH_INDEX_CUT;

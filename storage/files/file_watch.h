@@ -1,13 +1,16 @@
 /* file_watch.h - is a replica's file still the one that was opened, and written by nobody else?
  *
- * In write-ahead logging the file itself changes only when its one writer moves the log into it. So whoever
- * deleted it, put another one in its place or wrote to it is found by its identity, size and time of change.
- * Without that, what a copy of an older time holds, with good checksums, would be served as if it were current.
+ * In write-ahead logging the file itself changes only when its one writer moves the log into it. So
+ * whoever deleted it, put another one in its place or wrote to it is found by its identity, size
+ * and time of change. Without that, what a copy of an older time holds, with good checksums, would
+ * be served as if it were current.
  *
- * The same is so when somebody cuts the index of the log (replica.db-shm): SQLite finds no page in the log any more, and reads
- * the older one in the file. The index only grows while the replica is open, so its size tells.
+ * The same is so when somebody cuts the index of the log (replica.db-shm): SQLite finds no page in
+ * the log any more, and reads the older one in the file. The index only grows while the replica is
+ * open, so its size tells.
  *
- * Threading: begin and end belong to the writer; anything else to any thread. Shared by reference count.
+ * Threading: begin and end belong to the writer; anything else to any thread. Shared by reference
+ * count.
  */
 #pragma once
 
@@ -17,7 +20,8 @@ G_BEGIN_DECLS
 
 typedef struct QfsFileWatch QfsFileWatch;
 
-/* A file that is not there at first (it is behind another file system layer of SQLite) is never missed. */
+/* A file that is not there at first (it is behind another file system layer of SQLite) is never
+ * missed. */
 QfsFileWatch *qfs_file_watch_new(const char *path);
 QfsFileWatch *qfs_file_watch_ref(QfsFileWatch *watch);
 void qfs_file_watch_unref(QfsFileWatch *watch); /* accepts NULL */
@@ -32,9 +36,10 @@ gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch);
 
 /* NULL: all is well; else what happened, for people. Two system calls. */
 const char *qfs_file_watch_objection(QfsFileWatch *watch);
-/* The same for who read by a connection that was open before, at a fraction of the cost: the path is followed only
- * every QFS_FILE_WATCH_PATH_US. A file that was written to, deleted or replaced is noticed at once all the same; one
- * that was moved away and goes on under another name, which is the very file that was read, a little later. */
+/* The same for who read by a connection that was open before, at a fraction of the cost: the path
+ * is followed only every QFS_FILE_WATCH_PATH_US. A file that was written to, deleted or replaced is
+ * noticed at once all the same; one that was moved away and goes on under another name, which is
+ * the very file that was read, a little later. */
 #define QFS_FILE_WATCH_PATH_US (10 * 1000)
 const char *qfs_file_watch_glance(QfsFileWatch *watch);
 
@@ -42,8 +47,8 @@ typedef struct {
   guint64 device, inode; /* inode 0: none */
 } QfsFileId;
 
-/* Does the path lead elsewhere, while the file goes on under another name? Then it was moved, and is not damaged. *out_file (may
- * be NULL) is set only then. Accepts NULL. */
+/* Does the path lead elsewhere, while the file goes on under another name? Then it was moved, and
+ * is not damaged. *out_file (may be NULL) is set only then. Accepts NULL. */
 gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file);
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path);
 

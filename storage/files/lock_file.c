@@ -22,7 +22,8 @@ static int holder_of(int fd) {
   return pread(fd, text, sizeof text - 1, 0) > 0 ? atoi(text) : 0;
 }
 
-/* Of several who find the file left one removes it, and none the new one: they do so one after another. */
+/* Of several who find the file left one removes it, and none the new one: they do so one after
+ * another. */
 static gboolean give_way(int fd, const char *path) {
   g_autofree char *parent = g_path_get_dirname(path);
   const int dir = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -33,7 +34,8 @@ static gboolean give_way(int fd, const char *path) {
   return ok;
 }
 
-gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left, gconstpointer data) {
+gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left,
+                            gconstpointer data) {
   *out = (QfsLockFile){.fd = -1};
   for (;;) {
     out->is_new = !out->was_left && !g_file_test(path, G_FILE_TEST_EXISTS);

@@ -1,7 +1,8 @@
-/* lock_file.h - one process at a time: a file that is locked by who uses what lies beside it, and tells which process that is.
+/* lock_file.h - one process at a time: a file that is locked by who uses what lies beside it, and
+ * tells which process that is.
  *
- * A process that was killed while a disk hangs keeps its locks until that disk answers (dying.h). Where the caller finds that this is no
- * matter here, a new file takes the place of the locked one.
+ * A process that was killed while a disk hangs keeps its locks until that disk answers (dying.h).
+ * Where the caller finds that this is no matter here, a new file takes the place of the locked one.
  *
  * Any thread. The file is never deleted but by who has it, or to give way.
  */
@@ -11,7 +12,8 @@
 
 G_BEGIN_DECLS
 
-typedef gboolean (*QfsLockIsLeft)(int pid, gconstpointer data); /* that process, which has it, does nothing here any more */
+/* that process, which has it, does nothing here any more */
+typedef gboolean (*QfsLockIsLeft)(int pid, gconstpointer data);
 
 typedef struct {
   int fd;            /* open and locked; closing it gives the lock back */
@@ -21,7 +23,8 @@ typedef struct {
 } QfsLockFile;
 
 /* FALSE: errno, which is EWOULDBLOCK where somebody has it. */
-gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left, gconstpointer data);
+gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left,
+                            gconstpointer data);
 /* Writes down that it is this process's. FALSE: errno. */
 gboolean qfs_lock_file_sign(const QfsLockFile *file);
 

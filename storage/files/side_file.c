@@ -11,7 +11,8 @@ gboolean qfs_side_file_is_there(const char *path) {
 sqlite3_file *qfs_side_file_open(const char *path, gboolean writes) {
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
   /* As a journal, whose directory SQLite's VFS syncs with it. */
-  int flags = SQLITE_OPEN_MAIN_JOURNAL | (writes ? SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE : SQLITE_OPEN_READONLY);
+  int flags = SQLITE_OPEN_MAIN_JOURNAL |
+              (writes ? SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE : SQLITE_OPEN_READONLY);
   sqlite3_file *file = g_malloc0((gsize)vfs->szOsFile);
   if (vfs->xOpen(vfs, path, file, flags, &flags) == SQLITE_OK)
     return file;

@@ -1,4 +1,5 @@
-/* changes.h - what a transaction brings, as far as it may wait in front of SQLite (write_buffer.h). */
+/* changes.h - what a transaction brings, as far as it may wait in front of SQLite
+ * (write_buffer.h). */
 #pragma once
 
 #include "storage/files/chunk_file.h"

@@ -5,14 +5,14 @@
 #include <string.h>
 
 struct QfsMemtable {
-  char *file;            /* constant; NULL: in no table */
-  guint refs;            /* tables_lock */
+  char *file; /* constant; NULL: in no table */
+  guint refs; /* tables_lock */
   pthread_mutex_t lock;
-  GHashTable *records;   /* lock: key -> QfsRecord, which owns the key */
-  GTree *chunks;         /* lock: QfsPlaced -> itself, in the order of qfs_chunk_order */
-  GTree *intents;        /* lock: QfsIntent -> itself, by id */
-  gint size;             /* atomic: of all three */
-  gint has_writer;       /* atomic */
+  GHashTable *records; /* lock: key -> QfsRecord, which owns the key */
+  GTree *chunks;       /* lock: QfsPlaced -> itself, in the order of qfs_chunk_order */
+  GTree *intents;      /* lock: QfsIntent -> itself, by id */
+  gint size;           /* atomic: of all three */
+  gint has_writer;     /* atomic */
 };
 
 static pthread_mutex_t tables_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -31,7 +31,8 @@ static QfsMemtable *table_new(const char *file) {
   QfsMemtable *table = g_new0(QfsMemtable, 1);
   table->file = g_strdup(file);
   pthread_mutex_init(&table->lock, NULL);
-  table->records = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
+  table->records =
+      g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
   table->chunks = g_tree_new_full(order_chunks, NULL, g_free, NULL);
   table->intents = g_tree_new_full(order_intents, NULL, (GDestroyNotify)qfs_intent_free, NULL);
   return table;
@@ -75,9 +76,13 @@ void qfs_memtable_set_writer(QfsMemtable *table, gboolean has_writer) {
   g_atomic_int_set(&table->has_writer, has_writer);
 }
 
-gboolean qfs_memtable_has_writer(QfsMemtable *table) { return g_atomic_int_get(&table->has_writer); }
+gboolean qfs_memtable_has_writer(QfsMemtable *table) {
+  return g_atomic_int_get(&table->has_writer);
+}
 
-guint qfs_memtable_size(QfsMemtable *table) { return (guint)g_atomic_int_get(&table->size); }
+guint qfs_memtable_size(QfsMemtable *table) {
+  return (guint)g_atomic_int_get(&table->size);
+}
 
 QfsRecord *qfs_memtable_find(QfsMemtable *table, const char *key) {
   if (qfs_memtable_size(table) == 0)
@@ -90,8 +95,8 @@ QfsRecord *qfs_memtable_find(QfsMemtable *table, const char *key) {
 }
 
 static void count_locked(QfsMemtable *table) {
-  g_atomic_int_set(&table->size, (gint)g_hash_table_size(table->records) + g_tree_nnodes(table->chunks) +
-                                     g_tree_nnodes(table->intents));
+  g_atomic_int_set(&table->size, (gint)g_hash_table_size(table->records) +
+                                     g_tree_nnodes(table->chunks) + g_tree_nnodes(table->intents));
 }
 
 static void put_chunk_locked(QfsMemtable *table, const QfsPlaced *placed, GArray *replaced) {
@@ -164,11 +169,14 @@ GPtrArray *qfs_memtable_children(QfsMemtable *table, const char *dir, const char
 
 static const QfsPlaced *at_node(GTreeNode *node, QfsObjectId object, guint64 index) {
   const QfsPlaced *placed = node != NULL ? g_tree_node_key(node) : NULL;
-  return placed != NULL && qfs_object_equal(placed->chunk.object, object) && placed->chunk.index == index ? placed : NULL;
+  return placed != NULL && qfs_object_equal(placed->chunk.object, object) &&
+                 placed->chunk.index == index
+             ? placed
+             : NULL;
 }
 
-gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64 index, guint64 max_version,
-                                 QfsPlaced *out, gboolean *out_newer) {
+gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64 index,
+                                 guint64 max_version, QfsPlaced *out, gboolean *out_newer) {
   const QfsPlaced wanted = {.chunk = {.object = object, .index = index, .version = max_version}};
   *out_newer = FALSE;
   if (qfs_memtable_size(table) == 0)
@@ -205,7 +213,8 @@ GArray *qfs_memtable_chunks(QfsMemtable *table, const QfsChunk *after, guint lim
 
 static void collect_intents(QfsMemtable *table, GPtrArray *out) {
   pthread_mutex_lock(&table->lock);
-  for (GTreeNode *node = g_tree_node_first(table->intents); node != NULL; node = g_tree_node_next(node)) {
+  for (GTreeNode *node = g_tree_node_first(table->intents); node != NULL;
+       node = g_tree_node_next(node)) {
     const QfsIntent *intent = g_tree_node_key(node);
     g_ptr_array_add(out, qfs_intent_new(intent->id, intent->records));
   }

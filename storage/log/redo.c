@@ -2,8 +2,8 @@
 #include "storage/log/redo.h"
 
 #include "storage/broken.h"
-#include "storage/record/checksum.h"
 #include "storage/files/side_file.h"
+#include "storage/record/checksum.h"
 
 #include <string.h>
 #include <xxhash.h>
@@ -15,10 +15,12 @@
 #define FILE_MAX_BYTES (8u << 20)
 /* By so much the file grows ahead of what is synced. */
 #define AHEAD_BYTES (64u << 10)
-/* timestamp, seq, rdev, size, four times, object (2), tail_offset, digest, number; kind, mode, uid, gid, nlink, four lengths. */
+/* timestamp, seq, rdev, size, four times, object (2), tail_offset, digest, number; kind, mode, uid,
+ * gid, nlink, four lengths. */
 #define WIDE 13
 #define FIXED_BYTES (WIDE * 8 + 5 * 4 + 4 * 4)
-/* A chunk is written as a record of this kind: version, seq, -, index, -, checksum, -, -, object (2), place, -; the rest is 0. */
+/* A chunk is written as a record of this kind: version, seq, -, index, -, checksum, -, -, object
+ * (2), place, -; the rest is 0. */
 #define KIND_CHUNK 255
 /* An intent likewise: id, number of records that follow and are its own (0: it is removed). */
 #define KIND_INTENT 254
@@ -65,7 +67,8 @@ static gboolean open_file(QfsRedo *redo, gboolean writes) {
   return redo->file != NULL;
 }
 
-/* Opened anew by the next append: what somebody deleted or exchanged meanwhile is not written to for ever. */
+/* Opened anew by the next append: what somebody deleted or exchanged meanwhile is not written to
+ * for ever. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
   redo->at = 0;
@@ -82,7 +85,9 @@ void qfs_redo_cut(QfsRedo *redo) {
   }
 }
 
-gsize qfs_redo_size(const QfsRedo *redo) { return redo->at; }
+gsize qfs_redo_size(const QfsRedo *redo) {
+  return redo->at;
+}
 
 void qfs_redo_delete(QfsRedo *redo) {
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
@@ -95,8 +100,8 @@ void qfs_redo_delete(QfsRedo *redo) {
 /* ---- records as bytes ---- */
 
 gsize qfs_redo_record_size(const QfsRecord *record) {
-  return FIXED_BYTES + strlen(record->key) + g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs) +
-         g_bytes_get_size(record->spans);
+  return FIXED_BYTES + strlen(record->key) + g_bytes_get_size(record->tail) +
+         g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
 }
 
 static gsize records_size(const GPtrArray *records) {
@@ -107,7 +112,8 @@ static gsize records_size(const GPtrArray *records) {
 }
 
 gsize qfs_redo_entry_size(const QfsChanges *changes) {
-  gsize bytes = HEAD_BYTES + records_size(changes->records) + (gsize)changes->chunks->len * FIXED_BYTES;
+  gsize bytes =
+      HEAD_BYTES + records_size(changes->records) + (gsize)changes->chunks->len * FIXED_BYTES;
   for (guint i = 0; i < changes->intents->len; i++)
     bytes += FIXED_BYTES + records_size(((const QfsIntent *)changes->intents->pdata[i])->records);
   return bytes;
@@ -123,25 +129,43 @@ static guint8 *put_bytes(guint8 *out, GBytes *bytes) {
 
 static guint8 *put_record(guint8 *out, const QfsRecord *record) {
   const QfsAttr *attr = &record->attr;
-  const guint64 wide[] = {record->timestamp, record->seq, attr->rdev, attr->size, (guint64)attr->atime_ns,
-                          (guint64)attr->mtime_ns, (guint64)attr->ctime_ns, (guint64)attr->btime_ns,
-                          record->object.placement, record->object.unique, record->tail_offset, record->digest,
+  const guint64 wide[] = {record->timestamp,
+                          record->seq,
+                          attr->rdev,
+                          attr->size,
+                          (guint64)attr->atime_ns,
+                          (guint64)attr->mtime_ns,
+                          (guint64)attr->ctime_ns,
+                          (guint64)attr->btime_ns,
+                          record->object.placement,
+                          record->object.unique,
+                          record->tail_offset,
+                          record->digest,
                           record->number};
-  const guint32 narrow[] = {(guint32)record->kind, attr->mode, attr->uid, attr->gid, attr->nlink,
-                            (guint32)strlen(record->key), (guint32)g_bytes_get_size(record->tail),
-                            (guint32)g_bytes_get_size(record->xattrs), (guint32)g_bytes_get_size(record->spans)};
+  const guint32 narrow[] = {(guint32)record->kind,
+                            attr->mode,
+                            attr->uid,
+                            attr->gid,
+                            attr->nlink,
+                            (guint32)strlen(record->key),
+                            (guint32)g_bytes_get_size(record->tail),
+                            (guint32)g_bytes_get_size(record->xattrs),
+                            (guint32)g_bytes_get_size(record->spans)};
   for (guint i = 0; i < G_N_ELEMENTS(wide); i++)
     out = qfs_put_u64(out, wide[i]);
   for (guint i = 0; i < G_N_ELEMENTS(narrow); i++)
     out = qfs_put_u32(out, narrow[i]);
   memcpy(out, record->key, narrow[5]);
-  return put_bytes(put_bytes(put_bytes(out + narrow[5], record->tail), record->xattrs), record->spans);
+  return put_bytes(put_bytes(put_bytes(out + narrow[5], record->tail), record->xattrs),
+                   record->spans);
 }
 
 static guint32 get_u32(const guint8 *from) {
   return (guint32)from[0] << 24 | (guint32)from[1] << 16 | (guint32)from[2] << 8 | from[3];
 }
-static guint64 get_u64(const guint8 *from) { return (guint64)get_u32(from) << 32 | get_u32(from + 4); }
+static guint64 get_u64(const guint8 *from) {
+  return (guint64)get_u32(from) << 32 | get_u32(from + 4);
+}
 
 static GBytes *take_bytes(const guint8 **from, guint32 len) {
   GBytes *bytes = g_bytes_new(*from, len);
@@ -159,9 +183,13 @@ static guint8 *put_fixed(guint8 *out, const guint64 wide[WIDE], guint32 kind) {
 
 static guint8 *put_chunk(guint8 *out, const QfsPlaced *placed) {
   const QfsChunk *chunk = &placed->chunk;
-  const guint64 wide[WIDE] = {[0] = chunk->version,           [1] = chunk->seq,    [3] = chunk->index,
-                            [5] = placed->checksum,         [8] = chunk->object.placement,
-                            [9] = chunk->object.unique,     [10] = placed->place};
+  const guint64 wide[WIDE] = {[0] = chunk->version,
+                              [1] = chunk->seq,
+                              [3] = chunk->index,
+                              [5] = placed->checksum,
+                              [8] = chunk->object.placement,
+                              [9] = chunk->object.unique,
+                              [10] = placed->place};
   return put_fixed(out, wide, KIND_CHUNK);
 }
 
@@ -180,12 +208,13 @@ static guint32 kind_at(const guint8 *from, const guint8 *end) {
 
 static void take_chunk(const guint8 **from, GArray *out) {
   const guint8 *wide = *from;
-  const QfsPlaced placed = {.chunk = {.version = get_u64(wide),
-                                      .seq = get_u64(wide + 8),
-                                      .index = get_u64(wide + 3 * 8),
-                                      .object = {.placement = get_u64(wide + 8 * 8), .unique = get_u64(wide + 9 * 8)}},
-                            .checksum = get_u64(wide + 5 * 8),
-                            .place = get_u64(wide + 10 * 8)};
+  const QfsPlaced placed = {
+      .chunk = {.version = get_u64(wide),
+                .seq = get_u64(wide + 8),
+                .index = get_u64(wide + 3 * 8),
+                .object = {.placement = get_u64(wide + 8 * 8), .unique = get_u64(wide + 9 * 8)}},
+      .checksum = get_u64(wide + 5 * 8),
+      .place = get_u64(wide + 10 * 8)};
   g_array_append_val(out, placed);
   *from += FIXED_BYTES;
 }
@@ -208,9 +237,16 @@ static QfsRecord *get_record(const guint8 **from, const guint8 *end) {
   record->timestamp = wide[0];
   record->seq = wide[1];
   record->kind = (QfsKind)narrow[0];
-  record->attr = (QfsAttr){.mode = narrow[1], .uid = narrow[2], .gid = narrow[3], .nlink = narrow[4],
-                           .rdev = wide[2], .size = wide[3], .atime_ns = (gint64)wide[4], .mtime_ns = (gint64)wide[5],
-                           .ctime_ns = (gint64)wide[6], .btime_ns = (gint64)wide[7]};
+  record->attr = (QfsAttr){.mode = narrow[1],
+                           .uid = narrow[2],
+                           .gid = narrow[3],
+                           .nlink = narrow[4],
+                           .rdev = wide[2],
+                           .size = wide[3],
+                           .atime_ns = (gint64)wide[4],
+                           .mtime_ns = (gint64)wide[5],
+                           .ctime_ns = (gint64)wide[6],
+                           .btime_ns = (gint64)wide[7]};
   record->object = (QfsObjectId){.placement = wide[8], .unique = wide[9]};
   record->tail_offset = wide[10];
   record->digest = wide[11];
@@ -232,7 +268,8 @@ static guint64 sum_of(const guint8 *entry, gsize len, guint64 chain) {
 
 gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   const gsize len = qfs_redo_entry_size(changes);
-  if (redo->has_rest || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES || !open_file(redo, TRUE))
+  if (redo->has_rest || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
+      !open_file(redo, TRUE))
     return FALSE;
   g_byte_array_set_size(redo->entry, (guint)len);
   guint8 *out = redo->entry->data + HEAD_BYTES;
@@ -245,7 +282,8 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   g_assert(out == redo->entry->data + len);
   const guint64 sum = sum_of(redo->entry->data, len, redo->chain);
   qfs_put_u64(qfs_put_u32(redo->entry->data, (guint32)(len - HEAD_BYTES)), sum);
-  if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len, (sqlite3_int64)redo->at) != SQLITE_OK) {
+  if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len,
+                                   (sqlite3_int64)redo->at) != SQLITE_OK) {
     redo->has_rest = TRUE; /* it may have been written all the same */
     qfs_redo_cut(redo);
     return FALSE;
@@ -256,8 +294,9 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   return TRUE;
 }
 
-/* A sync of bytes that lie within the file writes these alone; where it grew, its inode or the filesystem's journal, too. Zeros
- * are no entry, and where there is no space for them nothing is lost. */
+/* A sync of bytes that lie within the file writes these alone; where it grew, its inode or the
+ * filesystem's journal, too. Zeros are no entry, and where there is no space for them nothing is
+ * lost. */
 static void grow_ahead(QfsRedo *redo) {
   static const guint8 zeros[AHEAD_BYTES];
   sqlite3_int64 size = 0;
@@ -265,8 +304,8 @@ static void grow_ahead(QfsRedo *redo) {
     return;
   if (redo->ahead == 0 && redo->file->pMethods->xFileSize(redo->file, &size) == SQLITE_OK)
     redo->ahead = (gsize)size;
-  if (redo->at >= redo->ahead &&
-      redo->file->pMethods->xWrite(redo->file, zeros, AHEAD_BYTES, (sqlite3_int64)redo->at) == SQLITE_OK)
+  if (redo->at >= redo->ahead && redo->file->pMethods->xWrite(redo->file, zeros, AHEAD_BYTES,
+                                                              (sqlite3_int64)redo->at) == SQLITE_OK)
     redo->ahead = redo->at + AHEAD_BYTES;
 }
 
@@ -316,7 +355,8 @@ static gboolean take_intent(const guint8 **from, const guint8 *end, GPtrArray *o
   return TRUE;
 }
 
-static gboolean take_parts(const guint8 *from, const guint8 *end, QfsBlocks *blocks, QfsChanges *out) {
+static gboolean take_parts(const guint8 *from, const guint8 *end, QfsBlocks *blocks,
+                           QfsChanges *out) {
   while (from < end) {
     const guint32 kind = kind_at(from, end);
     if (kind == KIND_CHUNK) {
@@ -324,7 +364,8 @@ static gboolean take_parts(const guint8 *from, const guint8 *end, QfsBlocks *blo
       if (!qfs_blocks_has(blocks, &g_array_index(out->chunks, QfsPlaced, out->chunks->len - 1)) &&
           !BROKEN(storage_entry_without_bytes))
         return FALSE;
-    } else if (kind == KIND_INTENT ? !take_intent(&from, end, out->intents) : !take_record(&from, end, out->records)) {
+    } else if (kind == KIND_INTENT ? !take_intent(&from, end, out->intents)
+                                   : !take_record(&from, end, out->records)) {
       return FALSE;
     }
   }
@@ -343,7 +384,8 @@ static gboolean take_entry(const guint8 *entry, gsize len, QfsBlocks *blocks, Qf
 }
 
 /* The entry at `at`; FALSE: there is none that counts. */
-static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, QfsBlocks *blocks, QfsChanges *out) {
+static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, QfsBlocks *blocks,
+                           QfsChanges *out) {
   if (size - redo->at < HEAD_BYTES)
     return FALSE;
   const guint8 *entry = data + redo->at;

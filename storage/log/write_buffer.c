@@ -1,8 +1,9 @@
 /* write_buffer.c - see write_buffer.h.
  *
- * A transaction begins in the write buffer, without SQLite. Its records are `staged` until commit appends them to the redo log. The
- * first call that needs the tables settles it: SQLite's transaction begins, with everything that is in the write buffer, then what was
- * staged, and from there on the calls go through.
+ * A transaction begins in the write buffer, without SQLite. Its records are `staged` until commit
+ * appends them to the redo log. The first call that needs the tables settles it: SQLite's
+ * transaction begins, with everything that is in the write buffer, then what was staged, and from
+ * there on the calls go through.
  *
  * One thread at a time per object.
  */
@@ -25,25 +26,29 @@
 #define BUFFER_MAX_RECORDS 4096
 /* A longer transaction is SQLite's from there on: what is staged is searched from its end. */
 #define STAGED_MAX_RECORDS 512
-/* ... and from here on it is moved when there is time. Nodes at different times, lest a put should wait for all of them. */
+/* ... and from here on it is moved when there is time. Nodes at different times, lest a put should
+ * wait for all of them. */
 #define BUFFER_DUE_BYTES (256 * 1024)
 #define BUFFER_DUE_STAGGER (48 * 1024)
 #define STAGGERED 5
-/* With less free on its disk nothing waits: up to 64 nodes may be there, and what waits takes space once more when it moves. */
+/* With less free on its disk nothing waits: up to 64 nodes may be there, and what waits takes space
+ * once more when it moves. */
 #define SPACIOUS_BYTES (64u << 20)
 /* Nobody fills so much in so short a time: the next look can wait. */
 #define PLENTY_BYTES (1u << 30)
 #define PLENTY_MS 20
-/* With less than this the log of SQLite is moved whenever there is time, and its file cut: it is those who share the disk
- * that may be refused for want of it (node.c wants up to some 12 MiB before a write), and this replica does not hear of it. */
+/* With less than this the log of SQLite is moved whenever there is time, and its file cut: it is
+ * those who share the disk that may be refused for want of it (node.c wants up to some 12 MiB
+ * before a write), and this replica does not hear of it. */
 #define TIGHT_BYTES (16u << 20)
-/* Bytes of chunks that may be in blocks, and not on stable storage, before what is in the write buffer moves, which waits for them ... */
+/* Bytes of chunks that may be in blocks, and not on stable storage, before what is in the write
+ * buffer moves, which waits for them ... */
 #define DATA_MAX_BYTES (64u << 20)
 /* ... and from where on it is moved when there is time. */
 #define DATA_DUE_BYTES (24u << 20)
 #define DATA_DUE_STAGGER (6u << 20)
-/* With little space on the disk chunks go to the free pages of SQLite's file while it has so many, else to blocks: only those
- * give their space back once they are deleted. */
+/* With little space on the disk chunks go to the free pages of SQLite's file while it has so many,
+ * else to blocks: only those give their space back once they are deleted. */
 #define PAGES_USED 256
 
 /* ---- moving what is in the write buffer into the tables ---- */
@@ -52,17 +57,20 @@ static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError
   if (intent->records != NULL)
     return BROKEN(storage_intent_lost) ||
            qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
-  return BROKEN(storage_intent_stays) || qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
+  return BROKEN(storage_intent_stays) ||
+         qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
 }
 
 static gboolean put_into_tables(QfsWriteBuffer *self, const QfsChanges *changes, GError **error) {
   QfsApplyResult result;
   for (guint i = 0; i < changes->chunks->len; i++)
-    if (!qfs_chunk_store_put_placed(self->tables, &g_array_index(changes->chunks, QfsPlaced, i), error))
+    if (!qfs_chunk_store_put_placed(self->tables, &g_array_index(changes->chunks, QfsPlaced, i),
+                                    error))
       return FALSE;
   /* What is known to be newer than the row, which may be damaged. */
   for (guint i = 0; i < changes->records->len; i++)
-    if (!qfs_buffer_ops(self)->record_apply(self->tables, changes->records->pdata[i], TRUE, &result, error))
+    if (!qfs_buffer_ops(self)->record_apply(self->tables, changes->records->pdata[i], TRUE, &result,
+                                            error))
       return FALSE;
   for (guint i = 0; i < changes->intents->len; i++)
     if (!put_intent(self, changes->intents->pdata[i], error))
@@ -118,9 +126,10 @@ static void look_for_space(QfsWriteBuffer *self) {
   self->is_tight = is_known && left < TIGHT_BYTES;
   qfs_connection_set_tight(qfs_connection(self->tables), self->is_tight);
   gint64 pages = 0;
-  self->has_pages = !self->is_spacious &&
-                    qfs_connection_number(qfs_connection(self->tables), "PRAGMA freelist_count", &pages, NULL) &&
-                    pages >= PAGES_USED;
+  self->has_pages =
+      !self->is_spacious &&
+      qfs_connection_number(qfs_connection(self->tables), "PRAGMA freelist_count", &pages, NULL) &&
+      pages >= PAGES_USED;
 }
 
 static gboolean commit_settled(QfsWriteBuffer *self, gboolean durable, GError **error) {
@@ -141,7 +150,8 @@ static gboolean commit_settled(QfsWriteBuffer *self, gboolean durable, GError **
   look_for_space(self);
   if (!self->is_spacious)
     qfs_redo_delete(self->redo);
-  if (self->is_tight) /* deletes in a row leave no time for it, and their logs would fill the disk */
+  /* deletes in a row leave no time for it, and their logs would fill the disk */
+  if (self->is_tight)
     qfs_connection_checkpoint(qfs_connection(self->tables), FALSE, NULL);
   return TRUE;
 }
@@ -159,7 +169,8 @@ static void drop(QfsWriteBuffer *self) {
   if (self->in_doubt)
     g_array_append_vals(self->replaced, self->staged->chunks->data, self->staged->chunks->len);
   for (guint i = 0; !self->in_doubt && i < self->staged->chunks->len; i++)
-    qfs_blocks_take_back(qfs_buffer_blocks(self), g_array_index(self->staged->chunks, QfsPlaced, i).place);
+    qfs_blocks_take_back(qfs_buffer_blocks(self),
+                         g_array_index(self->staged->chunks, QfsPlaced, i).place);
   end_stage(self);
 }
 
@@ -179,7 +190,8 @@ gboolean qfs_buffer_look(QfsWriteBuffer *self, GError **error) {
     return TRUE;
   if (!self->in_transaction)
     return flush(self, error);
-  return (qfs_changes_count(self->staged) == 0 && qfs_memtable_size(self->buffer) == 0) || settle(self, error);
+  return (qfs_changes_count(self->staged) == 0 && qfs_memtable_size(self->buffer) == 0) ||
+         settle(self, error);
 }
 
 /* ---- transactions ---- */
@@ -201,10 +213,13 @@ static void rollback(QfsReplica *replica) {
   self->in_transaction = FALSE;
 }
 
-static gboolean is_buffer_open(const QfsWriteBuffer *self) { return self->salt != 0 && self->is_spacious && !self->in_doubt; }
+static gboolean is_buffer_open(const QfsWriteBuffer *self) {
+  return self->salt != 0 && self->is_spacious && !self->in_doubt;
+}
 
 static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
-  return is_buffer_open(self) && qfs_redo_size(self->redo) + qfs_redo_entry_size(self->staged) <= BUFFER_MAX_BYTES &&
+  return is_buffer_open(self) &&
+         qfs_redo_size(self->redo) + qfs_redo_entry_size(self->staged) <= BUFFER_MAX_BYTES &&
          qfs_memtable_size(self->buffer) + qfs_changes_count(self->staged) <= BUFFER_MAX_RECORDS &&
          self->data_bytes <= DATA_MAX_BYTES;
 }
@@ -218,8 +233,10 @@ static gboolean may_wait(const QfsWriteBuffer *self, gboolean durable) {
 /* F3, where the tables are synced. */
 static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
   self->is_promised |= qfs_redo_size(self->redo) > 0;
-  return !qfs_sqlite_replica_syncs() || (qfs_blocks_sync(qfs_buffer_blocks(self)) && qfs_redo_sync(self->redo)) ||
-         qfs_connection_give_up(qfs_connection(self->tables), error, "the redo log can't be synced");
+  return !qfs_sqlite_replica_syncs() ||
+         (qfs_blocks_sync(qfs_buffer_blocks(self)) && qfs_redo_sync(self->redo)) ||
+         qfs_connection_give_up(qfs_connection(self->tables), error,
+                                "the redo log can't be synced");
 }
 
 static void put_in_buffer(QfsWriteBuffer *self, const QfsChanges *changes) {
@@ -235,9 +252,9 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                     "an earlier step of the transaction failed");
   durable |= self->sync_always;
-  const gboolean waits =
-      may_wait(self, durable) && (qfs_changes_count(self->staged) == 0 ||
-                                  (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
+  const gboolean waits = may_wait(self, durable) &&
+                         (qfs_changes_count(self->staged) == 0 ||
+                          (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
   if (waits && durable && !BROKEN(storage_front_not_durable) && !sync_buffer(self, error)) {
     return FALSE;
   } else if (waits) {
@@ -264,11 +281,13 @@ static gboolean wrote(QfsWriteBuffer *self, gboolean ok) {
 /* `record` takes the place of `old`. */
 static void count(QfsBufferChange *change, QfsCounted old, const QfsRecord *record) {
   change->tombstones += (record->kind == QFS_KIND_TOMBSTONE) - (old.kind == QFS_KIND_TOMBSTONE);
-  change->records += (record->kind != QFS_KIND_TOMBSTONE) - (old.kind >= 0 && old.kind != QFS_KIND_TOMBSTONE);
+  change->records +=
+      (record->kind != QFS_KIND_TOMBSTONE) - (old.kind >= 0 && old.kind != QFS_KIND_TOMBSTONE);
   change->value_bytes += (gint64)qfs_record_value_bytes(record) - (gint64)old.value_bytes;
 }
 
-static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyResult *out_result, GError **error) {
+static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyResult *out_result,
+                      GError **error) {
   g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
   QfsVerdict verdict;
   if (known != NULL)
@@ -285,28 +304,29 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
   return TRUE;
 }
 
-static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gboolean force, QfsApplyResult *out_result,
-                             GError **error) {
+static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gboolean force,
+                             QfsApplyResult *out_result, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
-  if (!force && !self->is_settled && !self->is_broken && self->staged->records->len < STAGED_MAX_RECORDS &&
+  if (!force && !self->is_settled && !self->is_broken &&
+      self->staged->records->len < STAGED_MAX_RECORDS &&
       qfs_redo_record_size(record) <= RECORD_MAX_BYTES)
     return wrote(self, stage(self, record, out_result, error));
-  return wrote(self, settle(self, error) &&
-                         qfs_buffer_ops(self)->record_apply(self->tables, record, force, out_result, error));
+  return wrote(self, settle(self, error) && qfs_buffer_ops(self)->record_apply(
+                                                self->tables, record, force, out_result, error));
 }
 
 /* Goes through to the tables, which have everything then. */
-#define WRITE(name, ...)                                                                                              \
-  QfsWriteBuffer *self = qfs_buffer_of(replica);                                                                             \
-  g_assert(self->in_transaction);                                                                                     \
+#define WRITE(name, ...)                                                                           \
+  QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
+  g_assert(self->in_transaction);                                                                  \
   return wrote(self, settle(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__))
 /* The same of what reads. */
-#define LOOK(name, ...)                                                                                               \
-  QfsWriteBuffer *self = qfs_buffer_of(replica);                                                                             \
+#define LOOK(name, ...)                                                                            \
+  QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
   return qfs_buffer_look(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__)
 /* What is only in the tables. */
-#define PASS(name, ...)                                                                                               \
+#define PASS(name, ...)                                                                            \
   return qfs_buffer_ops(qfs_buffer_of(replica))->name(qfs_buffer_of(replica)->tables, __VA_ARGS__)
 
 static gboolean meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **error) {
@@ -315,22 +335,26 @@ static gboolean meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError 
 static gboolean record_remove(QfsReplica *replica, const char *key, GError **error) {
   WRITE(record_remove, key, error);
 }
-/* Where the disk has little space there may be some in the file of blocks, which nobody else can use (chunk_file.h B5). */
+/* Where the disk has little space there may be some in the file of blocks, which nobody else can
+ * use (chunk_file.h B5). */
 static gboolean has_place(const QfsWriteBuffer *self) {
   return is_buffer_open(self) ||
-         (!self->is_spacious && !self->in_doubt && (!self->has_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
+         (!self->is_spacious && !self->in_doubt &&
+          (!self->has_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
 }
 
 /* Its bytes go to a block, where they stay. FALSE: not here. */
 static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
-  if (self->is_settled || self->is_broken || !has_place(self) || self->staged->chunks->len >= STAGED_MAX_RECORDS ||
-      chunk->data == NULL || g_bytes_get_size(chunk->data) < QFS_BLOCKS_MIN_BYTES)
+  if (self->is_settled || self->is_broken || !has_place(self) ||
+      self->staged->chunks->len >= STAGED_MAX_RECORDS || chunk->data == NULL ||
+      g_bytes_get_size(chunk->data) < QFS_BLOCKS_MIN_BYTES)
     return FALSE;
   QfsPlaced placed = {.chunk = *chunk, .place = qfs_blocks_write(qfs_buffer_blocks(self), chunk)};
   placed.chunk.data = NULL;
   if (placed.place == 0)
     return FALSE;
-  placed.checksum = qfs_chunk_checksum(chunk->object, chunk->index, chunk->version, chunk->seq, chunk->data);
+  placed.checksum =
+      qfs_chunk_checksum(chunk->object, chunk->index, chunk->version, chunk->seq, chunk->data);
   g_array_append_val(self->staged->chunks, placed);
   self->staged_change.chunks++;
   return TRUE;
@@ -340,23 +364,27 @@ static gboolean chunk_put(QfsReplica *replica, const QfsChunk *chunk, GError **e
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   return stage_chunk(self, chunk) ||
-         wrote(self, settle(self, error) && qfs_buffer_ops(self)->chunk_put(self->tables, chunk, error));
+         wrote(self,
+               settle(self, error) && qfs_buffer_ops(self)->chunk_put(self->tables, chunk, error));
 }
-static gboolean chunk_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 keep, GError **error) {
+static gboolean chunk_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 keep,
+                           GError **error) {
   WRITE(chunk_trim, object, index, keep, error);
 }
-static gboolean chunk_remove(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 version, GError **error) {
+static gboolean chunk_remove(QfsReplica *replica, QfsObjectId object, guint64 index,
+                             guint64 version, GError **error) {
   WRITE(chunk_remove, object, index, version, error);
 }
-static gboolean object_drop(QfsReplica *replica, QfsObjectId object, guint limit, gboolean *out_more, GError **error) {
+static gboolean object_drop(QfsReplica *replica, QfsObjectId object, guint limit,
+                            gboolean *out_more, GError **error) {
   WRITE(object_drop, object, limit, out_more, error);
 }
-static gboolean record_repair(QfsReplica *replica, const char *key, guint64 print, const QfsRecord *record,
-                            gboolean *out_done, GError **error) {
+static gboolean record_repair(QfsReplica *replica, const char *key, guint64 print,
+                              const QfsRecord *record, gboolean *out_done, GError **error) {
   WRITE(record_repair, key, print, record, out_done, error);
 }
-static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
-                           gboolean *out_done, GError **error) {
+static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 print,
+                             const QfsChunk *chunk, gboolean *out_done, GError **error) {
   WRITE(chunk_repair, id, print, chunk, out_done, error);
 }
 /* `records` NULL: it is removed. */
@@ -370,13 +398,15 @@ static gboolean intent_put(QfsReplica *replica, guint64 id, GPtrArray *records, 
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction && records->len > 0);
   return stage_intent(self, id, records) ||
-         wrote(self, settle(self, error) && qfs_buffer_ops(self)->intent_put(self->tables, id, records, error));
+         wrote(self, settle(self, error) &&
+                         qfs_buffer_ops(self)->intent_put(self->tables, id, records, error));
 }
 static gboolean intent_remove(QfsReplica *replica, guint64 id, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_assert(self->in_transaction);
   return stage_intent(self, id, NULL) ||
-         wrote(self, settle(self, error) && qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
+         wrote(self,
+               settle(self, error) && qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
 }
 static gboolean wipe(QfsReplica *replica, GError **error) {
   WRITE(wipe, error);
@@ -384,44 +414,51 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
 
 /* ---- what reads ---- */
 
-static gboolean record_scan(QfsReplica *replica, guint64 after_seq, const char *after_key, guint limit, GPtrArray *out,
-                            gboolean *out_more, GError **error) {
+static gboolean record_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
+                            guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
   LOOK(record_scan, after_seq, after_key, limit, out, out_more, error);
 }
-static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records, guint64 *out_chunks,
-                            GError **error) {
+static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records,
+                            guint64 *out_chunks, GError **error) {
   LOOK(count_after, after_seq, out_records, out_chunks, error);
 }
-static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key, guint limit, GPtrArray *out,
-                               gboolean *out_more, GError **error) {
+static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
+                               guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
   LOOK(tombstone_scan, after_seq, after_key, limit, out, out_more, error);
 }
-static gboolean record_walk(QfsReplica *replica, const char *after_key, const char *until_key, gboolean whole, guint limit,
-                            GPtrArray *out, GPtrArray *bad, char **out_end, gboolean *out_more, GError **error) {
+static gboolean record_walk(QfsReplica *replica, const char *after_key, const char *until_key,
+                            gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
+                            char **out_end, gboolean *out_more, GError **error) {
   LOOK(record_walk, after_key, until_key, whole, limit, out, bad, out_end, out_more, error);
 }
-static gboolean record_print(QfsReplica *replica, const char *key, guint64 *out_print, GError **error) {
+static gboolean record_print(QfsReplica *replica, const char *key, guint64 *out_print,
+                             GError **error) {
   LOOK(record_print, key, out_print, error);
 }
-static gboolean object_records(QfsReplica *replica, QfsObjectId object, GPtrArray *out, GError **error) {
+static gboolean object_records(QfsReplica *replica, QfsObjectId object, GPtrArray *out,
+                               GError **error) {
   LOOK(object_records, object, out, error);
 }
 
 static gboolean meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **error) {
   PASS(meta_load, out_meta, error);
 }
-static gboolean chunk_scan(QfsReplica *replica, guint64 after_seq, const QfsChunk *after, gboolean with_data, guint limit,
-                           GPtrArray *out, gboolean *out_more, GError **error) {
+static gboolean chunk_scan(QfsReplica *replica, guint64 after_seq, const QfsChunk *after,
+                           gboolean with_data, guint limit, GPtrArray *out, gboolean *out_more,
+                           GError **error) {
   LOOK(chunk_scan, after_seq, after, with_data, limit, out, out_more, error);
 }
-static gboolean chunk_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk, GError **error) {
+static gboolean chunk_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
+                            GError **error) {
   LOOK(chunk_exact, id, out_chunk, error);
 }
-static gboolean chunk_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print, GError **error) {
+static gboolean chunk_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,
+                            GError **error) {
   LOOK(chunk_print, id, out_print, error);
 }
-static gboolean chunk_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until, gboolean whole, guint limit,
-                           GPtrArray *out, GPtrArray *bad, gboolean *out_more, GError **error) {
+static gboolean chunk_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
+                           gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
+                           gboolean *out_more, GError **error) {
   LOOK(chunk_walk, after, until, whole, limit, out, bad, out_more, error);
 }
 static const QfsBadRow *bad_row(QfsReplica *replica) {
@@ -442,8 +479,11 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   g_autoptr(GError) local = NULL;
   g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
   look_for_space(self);
-  everything = everything || (self->is_tight && qfs_connection_file_size(qfs_connection(self->tables), "replica.db-wal") > 0);
-  const gboolean due = everything || qfs_redo_size(self->redo) >= self->due || self->data_bytes >= self->data_due;
+  everything =
+      everything || (self->is_tight &&
+                     qfs_connection_file_size(qfs_connection(self->tables), "replica.db-wal") > 0);
+  const gboolean due =
+      everything || qfs_redo_size(self->redo) >= self->due || self->data_bytes >= self->data_due;
   if (!due || flush(self, &local))
     return qfs_buffer_ops(self)->checkpoint(self->tables, everything, error);
   if (everything && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
@@ -471,9 +511,9 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   QfsReplicaStats stats;
   QfsBufferChange change = {self->buffer_change.records + self->staged_change.records,
-                           self->buffer_change.tombstones + self->staged_change.tombstones,
-                           self->buffer_change.chunks + self->staged_change.chunks,
-                           self->buffer_change.value_bytes + self->staged_change.value_bytes};
+                            self->buffer_change.tombstones + self->staged_change.tombstones,
+                            self->buffer_change.chunks + self->staged_change.chunks,
+                            self->buffer_change.value_bytes + self->staged_change.value_bytes};
   if (!qfs_buffer_ops(self)->stats(self->tables, &stats, error) ||
       (!qfs_buffer_is_writer(self) && !count_buffer(self, &change, error)))
     return FALSE;
@@ -481,7 +521,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
     stats.records = (guint64)MAX((gint64)stats.records + change.records, 0);
     stats.tombstones = (guint64)MAX((gint64)stats.tombstones + change.tombstones, 0);
     stats.value_bytes = (guint64)MAX((gint64)stats.value_bytes + change.value_bytes, 0);
-    stats.chunks += (guint64)change.chunks; /* one that is put again counts twice until it has moved */
+    /* one that is put again counts twice until it has moved */
+    stats.chunks += (guint64)change.chunks;
   }
   stats.owed += qfs_buffer_is_writer(self) ? qfs_redo_size(self->redo) : 0;
   *out_stats = stats;
@@ -494,7 +535,8 @@ static void close_buffer(QfsReplica *replica) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (qfs_buffer_is_writer(self)) {
     drop(self);
-    /* Where it can't be moved it stays in the log, for the next opening. Of a replica that was moved, the path leads to another's. */
+    /* Where it can't be moved it stays in the log, for the next opening. Of a replica that was
+     * moved, the path leads to another's. */
     if (flush(self, NULL) && self->salt != 0 && !qfs_file_watch_is_moved(watch(replica), NULL))
       qfs_redo_delete(self->redo);
     qfs_memtable_set_writer(self->buffer, FALSE);
@@ -555,7 +597,8 @@ static const QfsReplicaOps buffer_ops = {
 static char *identify(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
   GStatBuf st;
-  return g_stat(path, &st) == 0 ? g_strdup_printf("%" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT, (guint64)st.st_dev, (guint64)st.st_ino)
+  return g_stat(path, &st) == 0 ? g_strdup_printf("%" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT,
+                                                  (guint64)st.st_dev, (guint64)st.st_ino)
                                 : g_strdup(dir); /* in memory */
 }
 
@@ -569,8 +612,8 @@ static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
   return self;
 }
 
-/* What an earlier writer left in the log when it died. On a full disk it stays in the write buffer: there it can be read, and deletes
- * must go on. */
+/* What an earlier writer left in the log when it died. On a full disk it stays in the write buffer:
+ * there it can be read, and deletes must go on. */
 static gboolean take_over(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) left = qfs_changes_new();
   g_autoptr(GError) local = NULL;
@@ -586,7 +629,8 @@ static gboolean take_over(QfsWriteBuffer *self, GError **error) {
       return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                       "the bytes of its chunks can't be written again");
   put_in_buffer(self, left);
-  self->is_promised = qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced); /* it may have been */
+  /* it may have been */
+  self->is_promised = qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced);
   look_for_space(self);
   if (flush(self, &local))
     return TRUE;
@@ -596,7 +640,8 @@ static gboolean take_over(QfsWriteBuffer *self, GError **error) {
   return FALSE;
 }
 
-QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean create, gboolean sync_always, GError **error) {
+QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean create,
+                                    gboolean sync_always, GError **error) {
   QfsReplica *tables = qfs_tables_open(dir, node, create, sync_always, error);
   if (tables == NULL)
     return NULL;

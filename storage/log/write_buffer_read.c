@@ -1,12 +1,14 @@
-/* write_buffer_read.c - reading what is in the write buffer together with what the tables have; see write_buffer.h.
+/* write_buffer_read.c - reading what is in the write buffer together with what the tables have; see
+ * write_buffer.h.
  *
- * What is in the write buffer is looked at first: what moves into the tables meanwhile is in one of both.
+ * What is in the write buffer is looked at first: what moves into the tables meanwhile is in one of
+ * both.
  *
  * One thread at a time per object.
  */
 #include "storage/broken.h"
-#include "storage/sqlite/chunk.h"
 #include "storage/log/write_buffer_private.h"
+#include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
 
 #include <string.h>
@@ -27,7 +29,8 @@ static QfsMemtable *load_left(QfsWriteBuffer *self) {
 }
 
 QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self) {
-  return qfs_buffer_is_writer(self) || qfs_memtable_has_writer(self->buffer) ? self->buffer : load_left(self);
+  return qfs_buffer_is_writer(self) || qfs_memtable_has_writer(self->buffer) ? self->buffer
+                                                                             : load_left(self);
 }
 
 /* Of this transaction, or in the write buffer; NULL: neither. */
@@ -38,7 +41,8 @@ QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key) {
   return qfs_memtable_find(qfs_buffer_memtable(self), key);
 }
 
-gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record, GError **error) {
+gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
+                               GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   QfsRecord *record =
       self->is_settled || (BROKEN(storage_front_unread) && !qfs_buffer_is_writer(self))
@@ -67,13 +71,15 @@ static QfsRecord *listed(const QfsRecord *record, gboolean whole) {
   return copy;
 }
 
-/* Two listings in the order of names become one; of equal names `buffer` counts. Takes what both have. */
+/* Two listings in the order of names become one; of equal names `buffer` counts. Takes what both
+ * have. */
 static void merge(GPtrArray *rows, GPtrArray *buffer, gboolean whole, GPtrArray *out) {
   guint i = 0, j = 0;
   while (i < rows->len || j < buffer->len) {
-    const int order = i == rows->len    ? 1
-                      : j == buffer->len ? -1
-                                        : strcmp(name_of(rows->pdata[i]), name_of(buffer->pdata[j]));
+    const int order = i == rows->len ? 1
+                      : j == buffer->len
+                          ? -1
+                          : strcmp(name_of(rows->pdata[i]), name_of(buffer->pdata[j]));
     if (order < 0) {
       g_ptr_array_add(out, qfs_record_ref(rows->pdata[i++]));
       continue;
@@ -83,23 +89,30 @@ static void merge(GPtrArray *rows, GPtrArray *buffer, gboolean whole, GPtrArray 
   }
 }
 
-gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char *after, guint limit, gboolean whole,
-                               GPtrArray *out, gboolean *out_more, GError **error) {
+gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char *after,
+                                guint limit, gboolean whole, GPtrArray *out, gboolean *out_more,
+                                GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_look(self, error))
     return FALSE;
-  /* Before the rows are read: what is moved meanwhile is in one of both. The tables of a settled transaction have all. */
+  /* Before the rows are read: what is moved meanwhile is in one of both. The tables of a settled
+   * transaction have all. */
   g_autoptr(GPtrArray) buffer =
-      self->is_settled ? NULL : qfs_memtable_children(qfs_buffer_memtable(self), dir, after != NULL ? after : "");
+      self->is_settled
+          ? NULL
+          : qfs_memtable_children(qfs_buffer_memtable(self), dir, after != NULL ? after : "");
   if (buffer == NULL || buffer->len == 0)
-    return qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, out, out_more, error);
+    return qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, out, out_more,
+                                             error);
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   gboolean more;
-  if (!qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, rows, &more, error))
+  if (!qfs_buffer_ops(self)->record_list(self->tables, dir, after, limit, whole, rows, &more,
+                                         error))
     return FALSE;
   /* Beyond the page's last row there may be rows that come before what is in the write buffer. */
   const char *last = more && rows->len > 0 ? name_of(rows->pdata[rows->len - 1]) : NULL;
-  while (last != NULL && buffer->len > 0 && strcmp(name_of(buffer->pdata[buffer->len - 1]), last) > 0)
+  while (last != NULL && buffer->len > 0 &&
+         strcmp(name_of(buffer->pdata[buffer->len - 1]), last) > 0)
     g_ptr_array_set_size(buffer, (int)buffer->len - 1);
   const gsize end = (gsize)out->len + limit;
   merge(rows, buffer, whole, out);
@@ -121,7 +134,8 @@ gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_look(self, error))
     return FALSE;
-  g_autoptr(QfsChanges) buffer = self->is_settled ? NULL : qfs_memtable_all(qfs_buffer_memtable(self));
+  g_autoptr(QfsChanges) buffer =
+      self->is_settled ? NULL : qfs_memtable_all(qfs_buffer_memtable(self));
   const guint start = out->len;
   if (!qfs_buffer_ops(self)->numbered(self->tables, number, out, error))
     return FALSE;
@@ -139,9 +153,10 @@ gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out
 /* ---- chunks ---- */
 
 /* As qfs_memtable_find_chunk, of this transaction and in the write buffer. */
-static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index, guint64 max_version, QfsPlaced *out,
-                           gboolean *out_newer) {
-  gboolean found = qfs_memtable_find_chunk(qfs_buffer_memtable(self), object, index, max_version, out, out_newer);
+static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index,
+                           guint64 max_version, QfsPlaced *out, gboolean *out_newer) {
+  gboolean found = qfs_memtable_find_chunk(qfs_buffer_memtable(self), object, index, max_version,
+                                           out, out_newer);
   for (guint i = 0; qfs_buffer_is_writer(self) && i < self->staged->chunks->len; i++) {
     const QfsPlaced *placed = &g_array_index(self->staged->chunks, QfsPlaced, i);
     if (!qfs_object_equal(placed->chunk.object, object) || placed->chunk.index != index)
@@ -156,17 +171,20 @@ static gboolean find_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 ind
   return found;
 }
 
-static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index, guint64 max_version, QfsChunk **out_chunk,
-                          gboolean *out_newer, GError **error) {
+static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 index,
+                          guint64 max_version, QfsChunk **out_chunk, gboolean *out_newer,
+                          GError **error) {
   QfsPlaced placed;
   gboolean is_newer_in_buffer = FALSE;
   g_autoptr(QfsChunk) row = NULL;
-  const gboolean found =
-      !self->is_settled && find_chunk(self, object, index, max_version, &placed, &is_newer_in_buffer);
+  const gboolean found = !self->is_settled &&
+                         find_chunk(self, object, index, max_version, &placed, &is_newer_in_buffer);
   g_autoptr(GError) local = NULL;
-  if (!qfs_buffer_ops(self)->chunk_get(self->tables, object, index, max_version, &row, out_newer, &local) &&
+  if (!qfs_buffer_ops(self)->chunk_get(self->tables, object, index, max_version, &row, out_newer,
+                                       &local) &&
       !(found && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW) &&
-        qfs_buffer_ops(self)->bad_row(self->tables)->chunk.version <= placed.chunk.version)) { /* it has been replaced */
+        /* it has been replaced */
+        qfs_buffer_ops(self)->bad_row(self->tables)->chunk.version <= placed.chunk.version)) {
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
   }
@@ -181,14 +199,17 @@ static gboolean get_chunk(QfsWriteBuffer *self, QfsObjectId object, guint64 inde
   return TRUE;
 }
 
-/* A reader looks again: the row may have gone while it read, and its block may have been used since (chunk_file.h B3). */
-gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 max_version,
-                             QfsChunk **out_chunk, gboolean *out_newer, GError **error) {
+/* A reader looks again: the row may have gone while it read, and its block may have been used since
+ * (chunk_file.h B3). */
+gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 index,
+                              guint64 max_version, QfsChunk **out_chunk, gboolean *out_newer,
+                              GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_autoptr(GError) local = NULL;
   gboolean newer = FALSE;
   gboolean ok = get_chunk(self, object, index, max_version, out_chunk, &newer, &local);
-  if (!ok && !qfs_buffer_is_writer(self) && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)) {
+  if (!ok && !qfs_buffer_is_writer(self) &&
+      g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)) {
     g_clear_error(&local);
     ok = get_chunk(self, object, index, max_version, out_chunk, &newer, &local);
   }
@@ -213,12 +234,14 @@ static void merge_chunks(GPtrArray *rows, const GArray *buffer, guint limit, GPt
   }
 }
 
-gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint limit, GPtrArray *out, gboolean *out_more,
-                              GError **error) {
+gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint limit,
+                               GPtrArray *out, gboolean *out_more, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_look(self, error))
     return FALSE;
-  g_autoptr(GArray) buffer = qfs_buffer_is_writer(self) ? NULL : qfs_memtable_chunks(qfs_buffer_memtable(self), after, limit);
+  g_autoptr(GArray) buffer = qfs_buffer_is_writer(self)
+                                 ? NULL
+                                 : qfs_memtable_chunks(qfs_buffer_memtable(self), after, limit);
   if (buffer == NULL || buffer->len == 0)
     return qfs_buffer_ops(self)->chunk_list(self->tables, after, limit, out, out_more, error);
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
@@ -235,7 +258,8 @@ gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint
 static QfsChanges *look_for_intents(QfsWriteBuffer *self, GError **error) {
   if (!qfs_buffer_look(self, error))
     return NULL;
-  return qfs_buffer_is_writer(self) ? qfs_changes_new() : qfs_memtable_all(qfs_buffer_memtable(self));
+  return qfs_buffer_is_writer(self) ? qfs_changes_new()
+                                    : qfs_memtable_all(qfs_buffer_memtable(self));
 }
 
 static const QfsIntent *find_intent(const QfsChanges *buffer, guint64 id) {
@@ -245,7 +269,8 @@ static const QfsIntent *find_intent(const QfsChanges *buffer, guint64 id) {
   return NULL;
 }
 
-gboolean qfs_buffer_intent_get(QfsReplica *replica, guint64 id, GPtrArray **out_records, GError **error) {
+gboolean qfs_buffer_intent_get(QfsReplica *replica, guint64 id, GPtrArray **out_records,
+                               GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_autoptr(QfsChanges) buffer = look_for_intents(self, error);
   const QfsIntent *intent = buffer != NULL ? find_intent(buffer, id) : NULL;

@@ -22,9 +22,11 @@
 #include <string.h>
 #include <xxhash.h>
 
-/* kind, number, names, mode, uid, gid, rdev, size, times, digest, length of xattrs; then object, tail_offset, number of spans. */
+/* kind, number, names, mode, uid, gid, rdev, size, times, digest, length of xattrs; then object,
+ * tail_offset, number of spans. */
 #define HEAD_FIXED_BYTES (1 + 8 + 4 * 4 + 2 * 8 + 4 * 8 + 8 + 4 + 2 * 8 + 8 + 4)
-/* Up to this much is gathered on the stack and hashed in one call: a state to be fed costs more than the copy. */
+/* Up to this much is gathered on the stack and hashed in one call: a state to be fed costs more
+ * than the copy. */
 #define STACK_BYTES 4096
 
 gsize qfs_record_head_size(const QfsRecord *record) {

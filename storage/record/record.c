@@ -130,16 +130,21 @@ void qfs_record_unref(QfsRecord *record) {
   g_free(record);
 }
 
-guint64 qfs_record_newest_write(const QfsRecord *record) { return qfs_spans_newest(record->spans); }
+guint64 qfs_record_newest_write(const QfsRecord *record) {
+  return qfs_spans_newest(record->spans);
+}
 
-gboolean qfs_record_owns(const QfsRecord *record, guint64 number) { return qfs_spans_have(record->spans, number); }
+gboolean qfs_record_owns(const QfsRecord *record, guint64 number) {
+  return qfs_spans_have(record->spans, number);
+}
 
 /* What replicas mostly have of one version: then nothing is to be encoded. */
 static gboolean is_same_state(const QfsRecord *a, const QfsRecord *b) {
   G_STATIC_ASSERT(sizeof(QfsAttr) == 4 * sizeof(guint32) + 6 * sizeof(guint64)); /* without gaps */
-  return a->kind == b->kind && a->number == b->number && a->digest == b->digest && a->tail_offset == b->tail_offset &&
-         qfs_object_equal(a->object, b->object) && memcmp(&a->attr, &b->attr, sizeof a->attr) == 0 &&
-         g_bytes_equal(a->tail, b->tail) && g_bytes_equal(a->xattrs, b->xattrs) && g_bytes_equal(a->spans, b->spans);
+  return a->kind == b->kind && a->number == b->number && a->digest == b->digest &&
+         a->tail_offset == b->tail_offset && qfs_object_equal(a->object, b->object) &&
+         memcmp(&a->attr, &b->attr, sizeof a->attr) == 0 && g_bytes_equal(a->tail, b->tail) &&
+         g_bytes_equal(a->xattrs, b->xattrs) && g_bytes_equal(a->spans, b->spans);
 }
 
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
@@ -209,7 +214,8 @@ gboolean qfs_key_is_in(const char *key, const char *dir) {
 
 char *qfs_key_in(guint64 dir, const char *name) {
   g_assert(dir != 0);
-  return dir == QFS_ROOT_NUMBER ? g_strdup(name) : g_strdup_printf("%" G_GUINT64_FORMAT "/%s", dir, name);
+  return dir == QFS_ROOT_NUMBER ? g_strdup(name)
+                                : g_strdup_printf("%" G_GUINT64_FORMAT "/%s", dir, name);
 }
 
 guint64 qfs_key_dir(const char *key) {
@@ -218,11 +224,13 @@ guint64 qfs_key_dir(const char *key) {
   return strchr(key, '/') != NULL ? g_ascii_strtoull(key, NULL, 10) : QFS_ROOT_NUMBER;
 }
 
-char *qfs_key_spell(const char *key, const char *(*directory)(guint64 number, gconstpointer data), gconstpointer data) {
+char *qfs_key_spell(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
+                    gconstpointer data) {
   g_autoptr(GPtrArray) names = g_ptr_array_new(); /* the last one first */
   GString *path = g_string_new(NULL);
   guint64 number = 0;
-  for (; key != NULL && (number = qfs_key_dir(key)) > QFS_ROOT_NUMBER; key = directory(number, data))
+  for (; key != NULL && (number = qfs_key_dir(key)) > QFS_ROOT_NUMBER;
+       key = directory(number, data))
     g_ptr_array_add(names, strchr(key, '/') + 1);
   if (key == NULL)
     g_string_printf(path, "#%" G_GUINT64_FORMAT, number);
@@ -243,5 +251,6 @@ gboolean qfs_name_is_valid(const char *name, gboolean *out_too_long) {
   const gboolean is_too_long = strlen(name) > QFS_NAME_MAX;
   if (out_too_long != NULL)
     *out_too_long = is_too_long;
-  return !is_too_long && *name != '\0' && strchr(name, '/') == NULL && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+  return !is_too_long && *name != '\0' && strchr(name, '/') == NULL && strcmp(name, ".") != 0 &&
+         strcmp(name, "..") != 0;
 }

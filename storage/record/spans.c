@@ -26,7 +26,9 @@ GBytes *qfs_spans_new(guint64 lo, guint64 hi) {
   return encode(&span, 1);
 }
 
-guint qfs_spans_count(GBytes *spans) { return (guint)(g_bytes_get_size(spans) / sizeof(QfsSpan)); }
+guint qfs_spans_count(GBytes *spans) {
+  return (guint)(g_bytes_get_size(spans) / sizeof(QfsSpan));
+}
 
 QfsSpan qfs_spans_get(GBytes *spans, guint i) {
   guint64 words[2];

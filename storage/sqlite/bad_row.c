@@ -1,8 +1,8 @@
 /* bad_row.c - see bad_row.h.
  *
- * A row that can't be read can't be compared with what should take its place. So it is replaced only while it
- * is still, byte for byte, the one that was looked at: its *print*, a digest over the columns as they are
- * stored, says so.
+ * A row that can't be read can't be compared with what should take its place. So it is replaced
+ * only while it is still, byte for byte, the one that was looked at: its *print*, a digest over the
+ * columns as they are stored, says so.
  *
  * One thread at a time, like the connection.
  */
@@ -65,7 +65,8 @@ guint64 qfs_bad_row_print(sqlite3_stmt *row) {
 gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 *out_print,
                                   GError **error) {
   gboolean row;
-  g_autoptr(QfsCursor) cursor = qfs_row_find(qfs_connection(replica), QFS_SQL_RECORD_GET, key, &row, error);
+  g_autoptr(QfsCursor) cursor =
+      qfs_row_find(qfs_connection(replica), QFS_SQL_RECORD_GET, key, &row, error);
 
   if (cursor == NULL)
     return FALSE;
@@ -74,7 +75,7 @@ gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 
 }
 
 gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 print,
-                                 const QfsRecord *record, gboolean *out_done, GError **error) {
+                                   const QfsRecord *record, gboolean *out_done, GError **error) {
   guint64 found = 0;
   QfsApplyResult result;
 
@@ -92,11 +93,10 @@ gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64
 #define WALK_BYTES (1024 * 1024)
 
 /* Takes the row into the page. FALSE: failed; a bad row is no failure. */
-static gboolean take_row(QfsConnection *connection, sqlite3_stmt *row, gboolean whole, GPtrArray *out,
-                         GPtrArray *bad, gssize *bytes_left, GError **error) {
+static gboolean take_row(QfsConnection *connection, sqlite3_stmt *row, gboolean whole,
+                         GPtrArray *out, GPtrArray *bad, gssize *bytes_left, GError **error) {
   g_autoptr(GError) local = NULL;
-  QfsRecord *record =
-      qfs_row_read(connection, row, whole ? QFS_ROW_WHOLE : QFS_ROW_HEAD, &local);
+  QfsRecord *record = qfs_row_read(connection, row, whole ? QFS_ROW_WHOLE : QFS_ROW_HEAD, &local);
   if (record != NULL) {
     *bytes_left -= (gssize)(sizeof *record + g_bytes_get_size(record->tail) +
                             g_bytes_get_size(record->xattrs));

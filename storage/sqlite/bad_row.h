@@ -1,4 +1,5 @@
-/* bad_row.h - rows that do not match their checksum: naming them, and replacing them. Private to storage/.
+/* bad_row.h - rows that do not match their checksum: naming them, and replacing them. Private to
+ * storage/.
  *
  * Threading and errors: like the connection.
  */
@@ -19,8 +20,7 @@ const QfsBadRow *qfs_bad_row(QfsReplica *replica);
 gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 *out_print,
                                   GError **error);
 gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64 print,
-                                 const QfsRecord *record, gboolean *out_done,
-                                 GError **error);
+                                   const QfsRecord *record, gboolean *out_done, GError **error);
 gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, const char *until_key,
                                  gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                                  char **out_end, gboolean *out_more, GError **error);

@@ -4,15 +4,16 @@
  * all are copied and no reader needs the log, SQLite's next write begins the log anew from its
  * start.
  *
- *   below LOG_SMALL_FRAMES   nothing to do: moving costs two syncs whatever the amount. With little space on the disk that is
- *                            so below LOG_TIGHT_FRAMES only
+ *   below LOG_SMALL_FRAMES   nothing to do: moving costs two syncs whatever the amount. With little
+ *                            space on the disk that is so below LOG_TIGHT_FRAMES only
  *   from there on            a passive checkpoint, which waits for nobody. Readers hold snapshots
  * for microseconds, so nearly always everything is copied and the log restarts from
  * LOG_LARGE_FRAMES    readers kept that from happening: one that waits for them a moment, until
  *                            each has let go of the log, and new ones read the file
  *
- * If somebody else takes the disk's last byte, deletes still find space, and give back some: a log that was emptied keeps
- * LOG_KEPT_BYTES, and the file has space for what is in the log, and FILE_SPARE_PAGES more. So the log can always be emptied.
+ * If somebody else takes the disk's last byte, deletes still find space, and give back some: a log
+ * that was emptied keeps LOG_KEPT_BYTES, and the file has space for what is in the log, and
+ * FILE_SPARE_PAGES more. So the log can always be emptied.
  *
  * After each attempt the next is due when the log has grown by another step, so a reader that holds
  * its snapshot for long costs an attempt per step and not per call.
@@ -59,7 +60,8 @@ void qfs_connection_watch_log(QfsConnection *connection) {
 
 void qfs_connection_hold_space(QfsConnection *connection) {
   gint64 pages;
-  if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, NULL) || pages + FILE_SPARE_PAGES / 2 <= connection->pages_held)
+  if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, NULL) ||
+      pages + FILE_SPARE_PAGES / 2 <= connection->pages_held)
     return;
   sqlite3_int64 bytes = (pages + FILE_SPARE_PAGES) * PAGE_BYTES;
   if (connection->watch != NULL)
@@ -95,11 +97,14 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   else if (connection->log_frames >= LOG_LARGE_FRAMES)
     mode = SQLITE_CHECKPOINT_RESTART;
 
-  const char *objection = connection->watch != NULL ? qfs_file_watch_objection(connection->watch) : NULL;
+  const char *objection =
+      connection->watch != NULL ? qfs_file_watch_objection(connection->watch) : NULL;
   if (objection != NULL)
-    return qfs_connection_fail_with(
-        connection, qfs_file_watch_is_moved(connection->watch, NULL) ? QFS_REPLICA_ERROR_IO : QFS_REPLICA_ERROR_CORRUPT, error,
-        "%s", objection);
+    return qfs_connection_fail_with(connection,
+                                    qfs_file_watch_is_moved(connection->watch, NULL)
+                                        ? QFS_REPLICA_ERROR_IO
+                                        : QFS_REPLICA_ERROR_CORRUPT,
+                                    error, "%s", objection);
   if (connection->watch != NULL)
     qfs_file_watch_begin(connection->watch);
   sqlite3_busy_timeout(connection->db, READERS_WAIT_MS);
@@ -118,7 +123,8 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   if (frames >= 0)
     connection->log_frames = (guint)frames;
   const guint small = small_frames(connection);
-  connection->checkpoint_due = connection->log_frames < small ? small : connection->log_frames + MIN(small, LOG_STEP_FRAMES);
+  connection->checkpoint_due =
+      connection->log_frames < small ? small : connection->log_frames + MIN(small, LOG_STEP_FRAMES);
   return TRUE;
 }
 

@@ -1,22 +1,22 @@
 /* chunk.c - chunk rows of a SQLite replica.
  *
- * A row is (object, index, version), where version is the number of the write that brought it: writing a part
- * of a value adds a row of a higher number, readers of the old version of the value still find theirs, and
- * older rows are trimmed later. Object and
+ * A row is (object, index, version), where version is the number of the write that brought it:
+ * writing a part of a value adds a row of a higher number, readers of the old version of the value
+ * still find theirs, and older rows are trimmed later. Object and
  * version are stored with their sign bit flipped (schema.c), so order by SQL is order as unsigned.
  *
  * Its bytes are in the column `data`, or that has the place where they are (chunk_file.h).
  *
- * A *lost* chunk is one of which no good copy is left. Its row has no bytes and the sum LOST_SUM, which no bytes have: so who
- * reads it finds a bad row. Only a scan passes it on as what it is.
+ * A *lost* chunk is one of which no good copy is left. Its row has no bytes and the sum LOST_SUM,
+ * which no bytes have: so who reads it finds a bad row. Only a scan passes it on as what it is.
  *
  * One thread at a time, like the connection.
  */
 #include "storage/sqlite/chunk.h"
 
-#include "storage/sqlite/bad_row.h"
 #include "storage/broken.h"
 #include "storage/record/checksum.h"
+#include "storage/sqlite/bad_row.h"
 #include "storage/sqlite/row.h"
 
 /* A page of a walk stops after about this much. */
@@ -69,9 +69,10 @@ static void bind_place(sqlite3_stmt *statement, QfsObjectId object, guint64 inde
   qfs_bind_u64(statement, 3, index);
 }
 
-/* The statement `sql`, at the row with exactly this object, index and version if *out_row; to be reset (QfsCursor). */
-static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const QfsChunk *id, gboolean *out_row,
-                                GError **error) {
+/* The statement `sql`, at the row with exactly this object, index and version if *out_row; to be
+ * reset (QfsCursor). */
+static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const QfsChunk *id,
+                                gboolean *out_row, GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
   if (statement == NULL)
     return NULL;
@@ -81,7 +82,8 @@ static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const Qfs
 }
 
 /* `place` 0: the bytes go into the row. */
-static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 checksum, guint64 place) {
+static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 checksum,
+                       guint64 place) {
   bind_place(statement, chunk->object, chunk->index);
   qfs_bind_ordered(statement, 4, chunk->version);
   qfs_bind_u64(statement, 5, chunk->seq);
@@ -122,8 +124,8 @@ static gboolean leave_block(QfsConnection *connection, const QfsChunk *chunk, GE
   return TRUE;
 }
 
-static gboolean run_with_chunk(QfsConnection *connection, QfsSql id, const QfsChunk *chunk, guint64 checksum,
-                               guint64 place, GError **error) {
+static gboolean run_with_chunk(QfsConnection *connection, QfsSql id, const QfsChunk *chunk,
+                               guint64 checksum, guint64 place, GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, id, error);
 
   if (statement == NULL)
@@ -132,7 +134,8 @@ static gboolean run_with_chunk(QfsConnection *connection, QfsSql id, const QfsCh
   return qfs_connection_run(connection, statement, error);
 }
 
-static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 checksum, guint64 place, GError **error) {
+static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 checksum,
+                    guint64 place, GError **error) {
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   g_assert(chunk->seq <= G_MAXINT64);
@@ -146,8 +149,8 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
   if (checksum == LOST_SUM && !BROKEN(lost_chunk_replaces))
     return TRUE; /* what is there may be a good copy */
   return qfs_connection_wrote(connection, leave_block(connection, chunk, error) &&
-                                              run_with_chunk(connection, QFS_SQL_CHUNK_UPDATE, chunk, checksum,
-                                                             place, error));
+                                              run_with_chunk(connection, QFS_SQL_CHUNK_UPDATE,
+                                                             chunk, checksum, place, error));
 }
 
 gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError **error) {
@@ -162,7 +165,8 @@ gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError 
 gboolean qfs_chunk_store_put_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
 
-  connection->counters.blocks = MAX(connection->counters.blocks, qfs_place_block(placed->place) + 1);
+  connection->counters.blocks =
+      MAX(connection->counters.blocks, qfs_place_block(placed->place) + 1);
   return put(connection, &placed->chunk, placed->checksum, placed->place, error);
 }
 
@@ -171,7 +175,8 @@ static GBytes *read_place(QfsConnection *connection, guint64 place, GError **err
   gboolean failed = FALSE;
   GBytes *data = qfs_blocks_read(connection->blocks, place, &failed);
   if (failed)
-    qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error, "the bytes of its chunks can't be read");
+    qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
+                             "the bytes of its chunks can't be read");
   return data;
 }
 
@@ -191,7 +196,8 @@ static gboolean fail_bad(QfsConnection *connection, const QfsChunk *chunk, GErro
                                   chunk->index, chunk->object.placement, chunk->object.unique);
 }
 
-QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error) {
+QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *placed,
+                                      GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   g_autoptr(QfsChunk) chunk = qfs_chunk_copy(&placed->chunk);
   g_autoptr(GError) local = NULL;
@@ -206,7 +212,8 @@ QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *plac
   return NULL;
 }
 
-/* The chunk in the current row, verified; NULL with BAD_ROW. `lost_too`: a lost one comes without data. */
+/* The chunk in the current row, verified; NULL with BAD_ROW. `lost_too`: a lost one comes without
+ * data. */
 static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboolean with_data,
                             gboolean lost_too, GError **error) {
   g_autoptr(QfsChunk) chunk = g_new0(QfsChunk, 1);
@@ -227,7 +234,8 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
     g_clear_pointer(&chunk->data, g_bytes_unref);
   const gboolean is_intact =
       qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) ==
-          qfs_chunk_head_checksum(chunk->object, chunk->index, chunk->version, chunk->seq, checksum) &&
+          qfs_chunk_head_checksum(chunk->object, chunk->index, chunk->version, chunk->seq,
+                                  checksum) &&
       (!with_data || (lost_too && checksum == LOST_SUM) || is_sum(chunk, checksum));
   if (is_intact)
     return g_steal_pointer(&chunk);
@@ -439,7 +447,8 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
 
 /* ---- bad rows ---- */
 
-gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk, GError **error) {
+gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
+                               GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   gboolean row;
   g_autoptr(QfsCursor) cursor = find_exact(connection, QFS_SQL_CHUNK_EXACT, id, &row, error);
@@ -453,9 +462,11 @@ gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk
   return TRUE;
 }
 
-gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print, GError **error) {
+gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,
+                               GError **error) {
   gboolean row;
-  g_autoptr(QfsCursor) cursor = find_exact(qfs_connection(replica), QFS_SQL_CHUNK_EXACT, id, &row, error);
+  g_autoptr(QfsCursor) cursor =
+      find_exact(qfs_connection(replica), QFS_SQL_CHUNK_EXACT, id, &row, error);
 
   if (cursor == NULL)
     return FALSE;
@@ -463,12 +474,13 @@ gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 
   return TRUE;
 }
 
-gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
-                              gboolean *out_done, GError **error) {
+gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print,
+                                const QfsChunk *chunk, gboolean *out_done, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   guint64 found = 0;
 
-  if (!qfs_connection_may_write(connection, error) || !qfs_chunk_store_print(replica, id, &found, error))
+  if (!qfs_connection_may_write(connection, error) ||
+      !qfs_chunk_store_print(replica, id, &found, error))
     return FALSE;
   *out_done = found == print && (found != 0 || chunk != NULL);
   if (!*out_done)
@@ -479,9 +491,11 @@ gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64
          (chunk == NULL || qfs_chunk_store_put(replica, chunk, error));
 }
 
-/* The chunk in the row; NULL with *out_failed FALSE: it is bad, and noted. `last`: the good one before it. */
-static QfsChunk *walk_row(QfsConnection *connection, sqlite3_stmt *row, gboolean whole, const QfsChunk *last,
-                          GPtrArray *bad, gboolean *out_failed, GError **error) {
+/* The chunk in the row; NULL with *out_failed FALSE: it is bad, and noted. `last`: the good one
+ * before it. */
+static QfsChunk *walk_row(QfsConnection *connection, sqlite3_stmt *row, gboolean whole,
+                          const QfsChunk *last, GPtrArray *bad, gboolean *out_failed,
+                          GError **error) {
   g_autoptr(GError) local = NULL;
   g_autoptr(QfsChunk) chunk = read_chunk(connection, row, whole, FALSE, &local);
   *out_failed = FALSE;
@@ -499,8 +513,9 @@ static QfsChunk *walk_row(QfsConnection *connection, sqlite3_stmt *row, gboolean
   return NULL;
 }
 
-gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until, gboolean whole,
-                              guint limit, GPtrArray *out, GPtrArray *bad, gboolean *out_more, GError **error) {
+gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
+                              gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
+                              gboolean *out_more, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   const QfsChunk first = {.seq = 0}; /* there is no object 0 */
   const QfsChunk *last = after != NULL ? after : &first;

@@ -24,17 +24,20 @@ gboolean qfs_chunk_store_list(QfsReplica *replica, const QfsChunk *after, guint 
 gboolean qfs_chunk_store_put_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error);
 /* Its chunk, with its bytes; NULL with `error`, as chunk_get. */
 QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error);
-/* Goes on looking for blocks that nobody names (chunk_file.h B4), for some milliseconds unless `to_the_end`. Outside
- * transactions. */
+/* Goes on looking for blocks that nobody names (chunk_file.h B4), for some milliseconds unless
+ * `to_the_end`. Outside transactions. */
 gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, GError **error);
 gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error);
 
 /* Bad rows. */
-gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk, GError **error);
-gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print, GError **error);
-gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
-                              gboolean *out_done, GError **error);
-gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until, gboolean whole,
-                              guint limit, GPtrArray *out, GPtrArray *bad, gboolean *out_more, GError **error);
+gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
+                               GError **error);
+gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,
+                               GError **error);
+gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64 print,
+                                const QfsChunk *chunk, gboolean *out_done, GError **error);
+gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
+                              gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
+                              gboolean *out_more, GError **error);
 
 G_END_DECLS

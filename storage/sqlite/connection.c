@@ -10,8 +10,8 @@
  */
 #include "storage/sqlite/connection.h"
 #include "storage/broken.h"
-#include "storage/sqlite/meta.h"
 #include "storage/files/plain_file.h"
+#include "storage/sqlite/meta.h"
 #include "storage/sqlite/schema.h"
 #include "storage/sqlite/shm_guard.h"
 
@@ -28,8 +28,9 @@
 #define READER_BUSY_MS 200
 /* A log that grew beyond this is cut when it is begun anew. */
 #define LOG_KEPT_BYTES (16 * 1024 * 1024)
-/* Instructions of SQLite's virtual machine that one statement may take with all its rows, counted in millions: some 10 seconds.
- * A search that passes over fifty million tombstones takes as many. */
+/* Instructions of SQLite's virtual machine that one statement may take with all its rows, counted
+ * in millions: some 10 seconds. A search that passes over fifty million tombstones takes as
+ * many. */
 #define WORK_STEP 1000000
 /* What SQLite puts behind the name of a database: "-journal". */
 #define PATH_MORE_BYTES 8
@@ -95,12 +96,13 @@ sqlite3_file *qfs_connection_file(QfsConnection *connection) {
   return file;
 }
 
-/* Its index can't be written, or is lost: shm_guard.h, file_watch.h. Without an index nothing may be moved any more either.
- * Readers find all in a page that is this process's own. */
+/* Its index can't be written, or is lost: shm_guard.h, file_watch.h. Without an index nothing may
+ * be moved any more either. Readers find all in a page that is this process's own. */
 static void look_at_index(QfsConnection *connection) {
-  const QfsShmState state = connection->watch != NULL && qfs_file_watch_is_index_cut(connection->watch)
-                                ? QFS_SHM_LOST
-                                : qfs_shm_guard_state(qfs_connection_file(connection), connection->shm_hits);
+  const QfsShmState state =
+      connection->watch != NULL && qfs_file_watch_is_index_cut(connection->watch)
+          ? QFS_SHM_LOST
+          : qfs_shm_guard_state(qfs_connection_file(connection), connection->shm_hits);
   connection->shm_hits = qfs_shm_guard_hits();
   if (state == QFS_SHM_SHARED || (state == QFS_SHM_ALONE && !connection->is_writer))
     return;
@@ -118,12 +120,14 @@ static gboolean has_index(QfsConnection *connection) {
 
 gboolean qfs_connection_is_usable(QfsConnection *connection, GError **error) {
   if (!has_index(connection))
-    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, QFS_FILE_WATCH_INDEX_CUT);
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                    QFS_FILE_WATCH_INDEX_CUT);
   if (connection->shm_state == QFS_SHM_ALONE)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
                                     "the disk is full: the index of its log can't be written");
-  return !connection->has_failed || qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                                                             "not used any more since it could not be synced");
+  return !connection->has_failed ||
+         qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
+                                  "not used any more since it could not be synced");
 }
 
 sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GError **error) {
@@ -134,12 +138,12 @@ sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GEr
   connection->work = 0;
   if (*statement != NULL)
     return *statement;
-  const int code =
-      sqlite3_prepare_v3(connection->db, qfs_sql_text[id], -1, SQLITE_PREPARE_PERSISTENT, statement, NULL);
+  const int code = sqlite3_prepare_v3(connection->db, qfs_sql_text[id], -1,
+                                      SQLITE_PREPARE_PERSISTENT, statement, NULL);
   /* The text is ours: it is the schema in the file that is not what it was. */
   if ((code & 0xff) == SQLITE_ERROR)
-    qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s: %s", qfs_sql_text[id],
-                             sqlite3_errmsg(connection->db));
+    qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s: %s",
+                             qfs_sql_text[id], sqlite3_errmsg(connection->db));
   else if (code != SQLITE_OK)
     qfs_connection_fail(connection, qfs_sql_text[id], error);
   return *statement;
@@ -225,8 +229,9 @@ static const char *set_up_sql(gboolean is_writer) {
                      "PRAGMA cell_size_check = ON;";
 }
 
-/* In the place of SQLite's own open(2): what stands in a file's place must not make it wait (plain_file.h). It opens
- * directories, too, to sync them, and other programs' files by names that it has followed to their end. */
+/* In the place of SQLite's own open(2): what stands in a file's place must not make it wait
+ * (plain_file.h). It opens directories, too, to sync them, and other programs' files by names that
+ * it has followed to their end. */
 static int open_for_sqlite(const char *path, int flags, int mode) {
   struct stat st;
   const int fd = open(path, flags | O_NONBLOCK, mode);
@@ -237,14 +242,17 @@ static int open_for_sqlite(const char *path, int flags, int mode) {
   return -1;
 }
 
-/* A quota, or a limit of file sizes, leaves as little space as a full disk: SQLite tells only ENOSPC from a disk that is broken. */
+/* A quota, or a limit of file sizes, leaves as little space as a full disk: SQLite tells only
+ * ENOSPC from a disk that is broken. */
 static ssize_t full_if_limited(ssize_t written) {
   if (written < 0 && (errno == EDQUOT || errno == EFBIG))
     errno = ENOSPC;
   return written;
 }
 
-static ssize_t write_for_sqlite(int fd, const void *data, size_t len) { return full_if_limited(write(fd, data, len)); }
+static ssize_t write_for_sqlite(int fd, const void *data, size_t len) {
+  return full_if_limited(write(fd, data, len));
+}
 
 static ssize_t pwrite_for_sqlite(int fd, const void *data, size_t len, off_t offset) {
   return full_if_limited(pwrite(fd, data, len, offset));
@@ -266,10 +274,11 @@ void qfs_connection_configure(void) {
   g_once_init_leave(&done, 1);
 }
 
-/* The file may be anybody's: nothing in its schema acts by itself, and no call works for ever on pages that lead in circles. */
+/* The file may be anybody's: nothing in its schema acts by itself, and no call works for ever on
+ * pages that lead in circles. */
 static void distrust(QfsConnection *connection) {
-  static const int off[] = {SQLITE_DBCONFIG_ENABLE_TRIGGER, SQLITE_DBCONFIG_ENABLE_VIEW, SQLITE_DBCONFIG_ENABLE_FKEY,
-                            SQLITE_DBCONFIG_TRUSTED_SCHEMA};
+  static const int off[] = {SQLITE_DBCONFIG_ENABLE_TRIGGER, SQLITE_DBCONFIG_ENABLE_VIEW,
+                            SQLITE_DBCONFIG_ENABLE_FKEY, SQLITE_DBCONFIG_TRUSTED_SCHEMA};
   for (guint i = 0; i < G_N_ELEMENTS(off); i++)
     sqlite3_db_config(connection->db, off[i], 0, NULL);
   sqlite3_db_config(connection->db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
@@ -295,7 +304,8 @@ QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean
   if (sqlite3_open_v2(connection->path, &connection->db, flags, NULL) != SQLITE_OK) {
     const int most = sqlite3_vfs_find(NULL)->mxPathname - PATH_MORE_BYTES;
     if (strlen(connection->path) > (gsize)most)
-      qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error, "this path is too long: SQLite takes %d bytes", most);
+      qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
+                               "this path is too long: SQLite takes %d bytes", most);
     else
       qfs_connection_fail(connection, "can't be opened", error);
     return NULL;
@@ -306,7 +316,8 @@ QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean
     qfs_connection_fail(connection, "can't be opened", error);
     return NULL;
   }
-  if (!qfs_sqlite_replica_syncs() && !qfs_connection_exec(connection, "PRAGMA synchronous = OFF", error))
+  if (!qfs_sqlite_replica_syncs() &&
+      !qfs_connection_exec(connection, "PRAGMA synchronous = OFF", error))
     return NULL;
   connection->read_cache = is_writer ? NULL : qfs_read_cache_new(qfs_connection_file(connection));
   return g_steal_pointer(&connection);

@@ -18,10 +18,10 @@
 #pragma once
 
 #include "storage/files/chunk_file.h"
-#include "storage/sqlite/version_cache.h"
-#include "storage/sqlite/read_cache.h"
 #include "storage/replica.h"
+#include "storage/sqlite/read_cache.h"
 #include "storage/sqlite/shm_guard.h"
+#include "storage/sqlite/version_cache.h"
 
 #include <sqlite3.h>
 
@@ -101,19 +101,20 @@ typedef struct {
   int lock_fd; /* writer: the lock file, else -1 */
   sqlite3_stmt *statements[QFS_SQL_COUNT];
 
-  gboolean in_transaction; /* writer: between begin and commit or rollback */
-  gboolean is_broken;      /* a call of this transaction failed: only rollback may follow */
-  gboolean has_failed;     /* Q4 */
-  guint64 work, work_max;  /* of the latest statement, and what it may be */
-  QfsShmState shm_state;   /* of its log's index */
-  guint shm_hits;          /* ... as of so many */
+  gboolean in_transaction;   /* writer: between begin and commit or rollback */
+  gboolean is_broken;        /* a call of this transaction failed: only rollback may follow */
+  gboolean has_failed;       /* Q4 */
+  guint64 work, work_max;    /* of the latest statement, and what it may be */
+  QfsShmState shm_state;     /* of its log's index */
+  guint shm_hits;            /* ... as of so many */
   gboolean is_beyond_repair; /* damaged so that it can't even be emptied */
 
-  QfsBlocks *blocks;     /* the bytes of chunks that are not in their rows */
-  guint64 searched;      /* rowid of the last chunk that was looked at for its block (chunk_file.h B4) */
-  QfsVersionCache *versions;       /* writer */
-  QfsReadCache *read_cache;     /* reader */
-  guint data_version;    /* SQLite's, after the latest commit: another one means that somebody else wrote */
+  QfsBlocks *blocks; /* the bytes of chunks that are not in their rows */
+  guint64 searched; /* rowid of the last chunk that was looked at for its block (chunk_file.h B4) */
+  QfsVersionCache *versions; /* writer */
+  QfsReadCache *read_cache;  /* reader */
+  /* SQLite's, after the latest commit: another one means that somebody else wrote */
+  guint data_version;
   QfsBadRow *bad_row; /* of the latest BAD_ROW */
   QfsCounters counters, committed_counters;
   GBytes *meta; /* encoding of the metadata in the file as of this transaction; NULL: unknown */
@@ -125,8 +126,9 @@ typedef struct {
   gboolean is_tight;    /* there is little space on the disk */
 } QfsConnection;
 
-/* Once per process, before SQLite is used: it keeps no count of all memory, for which every allocation of every thread
- * would take one lock. Opening does it; who uses SQLite earlier calls it. Any thread. */
+/* Once per process, before SQLite is used: it keeps no count of all memory, for which every
+ * allocation of every thread would take one lock. Opening does it; who uses SQLite earlier calls
+ * it. Any thread. */
 void qfs_connection_configure(void);
 
 /* Opens the file and sets the connection up; looks at no table. Creates the file when asked to. */
@@ -184,7 +186,8 @@ gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok);
 
 /* checkpoint.c: see replica.h. */
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error);
-void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight); /* the log is kept much shorter from now on */
+/* the log is kept much shorter from now on */
+void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight);
 /* Counts the log's frames from here on. */
 void qfs_connection_watch_log(QfsConnection *connection);
 /* After a commit: the file gets space for what the log has, as long as there is some. */
@@ -227,7 +230,8 @@ static inline void qfs_bind_bytes(sqlite3_stmt *statement, int index, GBytes *by
 }
 static inline GBytes *qfs_column_bytes(sqlite3_stmt *statement, int column) {
   const void *data = sqlite3_column_blob(statement, column);
-  return data != NULL ? g_bytes_new(data, (gsize)sqlite3_column_bytes(statement, column)) : qfs_bytes_none();
+  return data != NULL ? g_bytes_new(data, (gsize)sqlite3_column_bytes(statement, column))
+                      : qfs_bytes_none();
 }
 
 G_END_DECLS

@@ -1,16 +1,18 @@
 /* meta.c - what a node knows about itself, in rows that people can read.
  *
- *   meta            name, value: node, generation, promised_epoch, mark, settled, ceiling, numbers, wiped, rested, woken; with a
- *                   view also view_store, view_nodes, view_replicas, view_epoch, view_former_nodes,
- *                   view_tidy, view_void_below, view_passed (four numbers for each start); checksum; and count_records,
- *                   count_tombstones, count_chunks, count_value_bytes, count_blocks, which are not summed
+ *   meta            name, value: node, generation, promised_epoch, mark, settled, ceiling, numbers,
+ *                   wiped, rested, woken; with a view also view_store, view_nodes, view_replicas,
+ *                   view_epoch, view_former_nodes, view_tidy, view_void_below, view_passed (four
+ *                   numbers for each start); checksum; and count_records, count_tombstones,
+ *                   count_chunks, count_value_bytes, count_blocks, which are not summed
  *   view_node       a row for each node of the view that has anything to say
  *   view_unsettled  the sets of unsettled epochs, in order
  *
  * The checksum is XXH3 over a flat encoding of everything (encode() below), so a row that was lost,
  * added or changed is found at loading. The encoding that is in the file is kept in memory, and a
- * store writes only what differs: marks move often, the view hardly ever. What files of schema versions
- * 2, 5, 6 and 9 do not have is encoded, or summed, only where it says something, so that their checksums hold.
+ * store writes only what differs: marks move often, the view hardly ever. What files of schema
+ * versions 2, 5, 6 and 9 do not have is encoded, or summed, only where it says something, so that
+ * their checksums hold.
  *
  * One thread at a time, like the connection.
  */
@@ -20,17 +22,16 @@
 
 #include <string.h>
 
-/* Encoding: the scalars, then the view if there is one, then what came with schema version 3, with 6, with 7; last what came
- * with 10: `rested` and `woken`, which move as often as the marks. */
+/* Encoding: the scalars, then the view if there is one, then what came with schema version 3, with
+ * 6, with 7; last what came with 10: `rested` and `woken`, which move as often as the marks. */
 #define SCALAR_COUNT 7
-static const char *const scalar_names[SCALAR_COUNT] = {"node", "generation", "promised_epoch",
-                                                       "mark", "settled",    "ceiling",
-                                                       "numbers"};
+static const char *const scalar_names[SCALAR_COUNT] = {
+    "node", "generation", "promised_epoch", "mark", "settled", "ceiling", "numbers"};
 #define SCALAR_BYTES (SCALAR_COUNT * 8)
 #define REST_BYTES (2 * 8)
 #define ENCODING_MAX_BYTES                                                                         \
-  (SCALAR_BYTES + 37 + 2 * 4 + 3 * 8 + QFS_NODES_MAX * 3 * 8 + 4 + QFS_VIEW_SETS_MAX * 8 +       \
-   2 * 8 + 4 + QFS_VIEW_SETS_MAX * 4 + 8 + QFS_PARTIAL_STARTS_MAX * 4 * 8 + REST_BYTES)
+  (SCALAR_BYTES + 37 + 2 * 4 + 3 * 8 + QFS_NODES_MAX * 3 * 8 + 4 + QFS_VIEW_SETS_MAX * 8 + 2 * 8 + \
+   4 + QFS_VIEW_SETS_MAX * 4 + 8 + QFS_PARTIAL_STARTS_MAX * 4 * 8 + REST_BYTES)
 /* Of view_passed: no number has more than 20 digits. */
 #define PASSED_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
@@ -46,8 +47,9 @@ static void scalars_of(const QfsNodeMeta *meta, guint64 out[SCALAR_COUNT]) {
 
 /* Does the metadata say what an older schema version could not? */
 static gboolean has_later_facts(const QfsNodeMeta *meta) {
-  gboolean later = meta->wiped != 0 || meta->view.former_nodes != 0 || meta->view.no_strays_up_to != 0 ||
-                   meta->view.void_below != 0 || meta->view.n_partial_starts != 0;
+  gboolean later = meta->wiped != 0 || meta->view.former_nodes != 0 ||
+                   meta->view.no_strays_up_to != 0 || meta->view.void_below != 0 ||
+                   meta->view.n_partial_starts != 0;
 
   for (guint i = 0; i < meta->view.n_unsettled; i++)
     later = later || meta->view.unsettled[i].replicas != meta->view.replicas;
@@ -108,7 +110,8 @@ static guint64 digest_of(GBytes *encoding) {
   gsize len;
   const guint8 *data = g_bytes_get_data(encoding, &len);
   const guint8 nothing[REST_BYTES] = {0};
-  return qfs_digest(data, memcmp(data + len - REST_BYTES, nothing, REST_BYTES) == 0 ? len - REST_BYTES : len);
+  return qfs_digest(
+      data, memcmp(data + len - REST_BYTES, nothing, REST_BYTES) == 0 ? len - REST_BYTES : len);
 }
 
 static gboolean set_text(QfsConnection *connection, const char *name, const char *value,
@@ -162,10 +165,10 @@ static gboolean store_passed(QfsConnection *connection, const QfsView *view, GEr
 
   for (guint i = 0; i < view->n_partial_starts; i++) {
     const QfsPartialStart *passed = &view->partial_starts[i];
-    g_string_append_printf(text,
-                           "%s%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT
-                           " %" G_GUINT64_FORMAT,
-                           i > 0 ? " " : "", passed->below, passed->n_sets, passed->seen, passed->given_up);
+    g_string_append_printf(
+        text,
+        "%s%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT,
+        i > 0 ? " " : "", passed->below, passed->n_sets, passed->seen, passed->given_up);
   }
   return set_text(connection, "view_passed", text->str, error);
 }
@@ -224,10 +227,12 @@ static gboolean store_changes(QfsConnection *connection, const QfsNodeMeta *meta
       return FALSE;
   const gsize rest = len - REST_BYTES;
   if ((old == NULL || memcmp(old + old_len - REST_BYTES, bytes + rest, REST_BYTES) != 0) &&
-      !(set_number(connection, "rested", meta->rested, error) && set_number(connection, "woken", meta->woken, error)))
+      !(set_number(connection, "rested", meta->rested, error) &&
+        set_number(connection, "woken", meta->woken, error)))
     return FALSE;
-  gboolean is_same_view = old != NULL && len == old_len &&
-                          memcmp(old + SCALAR_BYTES, bytes + SCALAR_BYTES, rest - SCALAR_BYTES) == 0;
+  gboolean is_same_view =
+      old != NULL && len == old_len &&
+      memcmp(old + SCALAR_BYTES, bytes + SCALAR_BYTES, rest - SCALAR_BYTES) == 0;
   if (!is_same_view && !((meta->has_view ? store_view(connection, &meta->view, error)
                                          : forget_view(connection, error)) &&
                          set_number(connection, "wiped", meta->wiped, error)))
@@ -443,7 +448,8 @@ gboolean qfs_meta_store_counters(QfsConnection *connection, GError **error) {
           set_number(connection, "count_records", now->records, error)) &&
          (now->tombstones == old->tombstones ||
           set_number(connection, "count_tombstones", now->tombstones, error)) &&
-         (now->chunks == old->chunks || set_number(connection, "count_chunks", now->chunks, error)) &&
+         (now->chunks == old->chunks ||
+          set_number(connection, "count_chunks", now->chunks, error)) &&
          (now->value_bytes == old->value_bytes ||
           set_number(connection, "count_value_bytes", now->value_bytes, error)) &&
          (now->blocks == old->blocks || set_number(connection, "count_blocks", now->blocks, error));

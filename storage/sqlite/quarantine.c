@@ -1,14 +1,14 @@
 /* quarantine.c - see quarantine.h. One thread at a time per directory.
  *
- * The order makes every interruption harmless: the new replica is complete and on stable storage before the old
- * files move; between the two renames there is no replica.db, and the next opening ends what was begun. The log goes
- * first: without its file nobody takes it for another one's.
+ * The order makes every interruption harmless: the new replica is complete and on stable storage
+ * before the old files move; between the two renames there is no replica.db, and the next opening
+ * ends what was begun. The log goes first: without its file nobody takes it for another one's.
  */
 #include "storage/sqlite/quarantine.h"
 
-#include "storage/label.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
+#include "storage/label.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,8 @@
 #include <unistd.h>
 
 static const char *const suffixes[] = {"-wal", "-shm", "-journal", "-redo", "-data", ""};
-/* Names that are tried where something stands that can't be replaced, such as a directory with files. */
+/* Names that are tried where something stands that can't be replaced, such as a directory with
+ * files. */
 #define NAMES_MAX 100
 #define REASON_MAX 1024
 
@@ -82,11 +83,12 @@ gboolean qfs_replica_has_plain_files(const char *dir, GError **error) {
 }
 
 gboolean qfs_replica_clear_place(const char *dir, const char *name, GError **error) {
-  g_autofree char *path = g_build_filename(dir, name, NULL), *to = g_strconcat(path, ".damaged", NULL);
+  g_autofree char *path = g_build_filename(dir, name, NULL),
+                  *to = g_strconcat(path, ".damaged", NULL);
   if (is_plain(path) || rename_somewhere(path, to))
     return TRUE;
-  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "%s is no plain file, and can't be set aside: %s", path,
-              g_strerror(errno));
+  g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+              "%s is no plain file, and can't be set aside: %s", path, g_strerror(errno));
   return FALSE;
 }
 
@@ -193,8 +195,8 @@ static gboolean keep_newest(const char *dir, GError **error) {
   for (guint i = 0; done && i < G_N_ELEMENTS(suffixes); i++)
     done = rename_newest(dir, number, suffixes[i]);
   if (!done)
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "%s/replica.damaged can't be kept under another name: %s",
-                dir, g_strerror(errno));
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+                "%s/replica.damaged can't be kept under another name: %s", dir, g_strerror(errno));
   return done;
 }
 
@@ -223,7 +225,8 @@ static gboolean move_away(const char *dir, const char *suffix, GError **error) {
   return FALSE;
 }
 
-gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNodeMeta *meta, GError **error) {
+gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNodeMeta *meta,
+                                GError **error) {
   g_autofree char *live = live_path(dir, ""), *quarantine = quarantine_path(dir, "");
   if (meta != NULL && !make_new(dir, meta, error)) {
     remove_new(dir);
@@ -243,8 +246,8 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
     if (!move_away(dir, suffixes[i], error))
       return FALSE;
   if (meta != NULL && !put_new_in_place(dir)) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "%s: a new replica can't take its place: %s", dir,
-                g_strerror(errno));
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+                "%s: a new replica can't take its place: %s", dir, g_strerror(errno));
     return FALSE;
   }
   return TRUE;

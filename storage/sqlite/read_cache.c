@@ -12,7 +12,8 @@
 /* Longer ones take longer to hand over than to find. */
 #define RECORD_MAX_BYTES 5120
 
-/* The header of the log's index: another one after each commit, of whatever process. (WalIndexHdr in SQLite's wal.c.) */
+/* The header of the log's index: another one after each commit, of whatever process. (WalIndexHdr
+ * in SQLite's wal.c.) */
 typedef struct {
   guint32 words[12];
 } LogState;
@@ -20,7 +21,7 @@ typedef struct {
 struct QfsReadCache {
   sqlite3_file *file;
   const volatile LogState *states; /* the index begins with two copies; NULL: not known yet */
-  gboolean is_known;  /* `state` is, and the records are those of it */
+  gboolean is_known;               /* `state` is, and the records are those of it */
   LogState state;
   QfsRecord *place[PLACES];
 };
@@ -43,7 +44,8 @@ void qfs_read_cache_free(QfsReadCache *read_cache) {
   g_free(read_cache);
 }
 
-/* Who writes it writes the second copy first, so that two that are equal are whole. FALSE: it can't be told now. */
+/* Who writes it writes the second copy first, so that two that are equal are whole. FALSE: it can't
+ * be told now. */
 static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
   const volatile LogState *states = read_cache->states;
   guint32 differ = 0;
@@ -66,7 +68,8 @@ static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state
 /* SQLite mapped it when the schema was read, and keeps it while the connection is open. */
 static void find_index(QfsReadCache *read_cache) {
   volatile void *region = NULL;
-  if (read_cache->states == NULL && read_cache->file->pMethods->xShmMap(read_cache->file, 0, INDEX_BYTES, 0, &region) == SQLITE_OK)
+  if (read_cache->states == NULL && read_cache->file->pMethods->xShmMap(
+                                        read_cache->file, 0, INDEX_BYTES, 0, &region) == SQLITE_OK)
     read_cache->states = region;
 }
 

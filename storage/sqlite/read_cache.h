@@ -1,10 +1,12 @@
-/* read_cache.h - records that a read connection read lately, for as long as nothing is committed to its file.
+/* read_cache.h - records that a read connection read lately, for as long as nothing is committed to
+ * its file.
  *
- * Most of a read is SQLite's way to the row and the sums over it. Whether there was a commit since, SQLite learns from the
- * header of the log's index, which all connections share; so does this.
+ * Most of a read is SQLite's way to the row and the sums over it. Whether there was a commit since,
+ * SQLite learns from the header of the log's index, which all connections share; so does this.
  *
  * Invariants
- *  K1. What is found is what a transaction that begins to read now would find, verified when it was read.
+ *  K1. What is found is what a transaction that begins to read now would find, verified when it was
+ *      read.
  *  K2. Bounded: a record takes the place of another one, and long ones are not kept.
  *
  * Threading: the connection's.
@@ -20,7 +22,7 @@ G_BEGIN_DECLS
 typedef struct QfsReadCache QfsReadCache;
 
 QfsReadCache *qfs_read_cache_new(sqlite3_file *file); /* of the database; must not outlive it */
-void qfs_read_cache_free(QfsReadCache *read_cache); /* accepts NULL */
+void qfs_read_cache_free(QfsReadCache *read_cache);   /* accepts NULL */
 /* A reference; NULL: not known. Outside of transactions. */
 QfsRecord *qfs_read_cache_find(QfsReadCache *read_cache, const char *key);
 /* What was read since find did not know it. */

@@ -20,8 +20,9 @@
 static gboolean read_row(QfsConnection *connection, const char *key, QfsRowShape shape,
                          QfsRecord **out_record, GError **error) {
   gboolean row;
-  g_autoptr(QfsCursor) cursor = qfs_row_find(
-      connection, shape == QFS_ROW_WHOLE ? QFS_SQL_RECORD_GET : QFS_SQL_RECORD_HEAD, key, &row, error);
+  g_autoptr(QfsCursor) cursor =
+      qfs_row_find(connection, shape == QFS_ROW_WHOLE ? QFS_SQL_RECORD_GET : QFS_SQL_RECORD_HEAD,
+                   key, &row, error);
 
   if (cursor == NULL)
     return FALSE;
@@ -79,7 +80,8 @@ static gboolean delete_row(QfsConnection *connection, const char *key, GError **
   return qfs_connection_run(connection, statement, error);
 }
 
-static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord *record, GError **error) {
+static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord *record,
+                          GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
 
   if (statement == NULL)
@@ -88,11 +90,13 @@ static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord
   return qfs_connection_run(connection, statement, error);
 }
 
-/* Stores `record` whatever is there: `old`. SQLite gives a page free when rows are removed from it, not
- * when they become shorter. So a tombstone does not take the place of the value, but one beside other new rows. */
+/* Stores `record` whatever is there: `old`. SQLite gives a page free when rows are removed from it,
+ * not when they become shorter. So a tombstone does not take the place of the value, but one beside
+ * other new rows. */
 static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsCounted old,
                         GError **error) {
-  if (record->kind == QFS_KIND_TOMBSTONE && old.kind > QFS_KIND_TOMBSTONE && !delete_row(connection, record->key, error))
+  if (record->kind == QFS_KIND_TOMBSTONE && old.kind > QFS_KIND_TOMBSTONE &&
+      !delete_row(connection, record->key, error))
     return FALSE;
   gboolean is_renewed = FALSE;
   if (old.kind == (int)record->kind && record->kind != QFS_KIND_TOMBSTONE) {
@@ -106,7 +110,8 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
   if (old.kind >= 0)
     count_row(connection, old, -1);
   count_row(connection, now, +1);
-  qfs_version_cache_note(connection->versions, record->key, record->timestamp, now.kind, now.value_bytes);
+  qfs_version_cache_note(connection->versions, record->key, record->timestamp, now.kind,
+                         now.value_bytes);
   return TRUE;
 }
 
@@ -145,15 +150,16 @@ static gboolean apply_by_force(QfsConnection *connection, const QfsRecord *recor
                                QfsApplyResult *out_result, GError **error) {
   QfsCounted old;
 
-  if (!stored_count(connection, record->key, &old, error) || !put_row(connection, record, old, error))
+  if (!stored_count(connection, record->key, &old, error) ||
+      !put_row(connection, record, old, error))
     return FALSE;
   *out_result = QFS_APPLY_APPLIED;
   return TRUE;
 }
 
 /* What decides by the rule, and what is counted, of the row that is stored. */
-static gboolean stored_head(QfsConnection *connection, const char *key, guint64 *out_timestamp, QfsCounted *out_stored,
-                            GError **error) {
+static gboolean stored_head(QfsConnection *connection, const char *key, guint64 *out_timestamp,
+                            QfsCounted *out_stored, GError **error) {
   const QfsHead *known = qfs_version_cache_find(connection->versions, key);
   if (known != NULL) {
     *out_timestamp = known->timestamp;
@@ -168,7 +174,8 @@ static gboolean stored_head(QfsConnection *connection, const char *key, guint64 
   return TRUE;
 }
 
-gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record, QfsVerdict *out_verdict, GError **error) {
+gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
+                                QfsVerdict *out_verdict, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   guint64 timestamp;
   QfsCounted stored;
@@ -176,7 +183,8 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record, Qf
   if (!stored_head(connection, record->key, &timestamp, &stored, error))
     return FALSE;
   if (stored.kind >= 0 && timestamp == record->timestamp && connection->versions != NULL) {
-    qfs_version_cache_forget(connection->versions, record->key); /* a repair, perhaps of what was written: the row itself counts */
+    /* a repair, perhaps of what was written: the row itself counts */
+    qfs_version_cache_forget(connection->versions, record->key);
     if (!stored_head(connection, record->key, &timestamp, &stored, error))
       return FALSE;
   }
@@ -198,8 +206,11 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record, Qf
 /* Of the very version that is stored the seq may rise. */
 QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *stored) {
   const int order = qfs_record_compare(record, stored);
-  return (QfsVerdict){order > 0 ? QFS_APPLY_APPLIED : order == 0 ? QFS_APPLY_SAME : QFS_APPLY_SUPERSEDED,
-                      order > 0 || (order == 0 && record->seq > stored->seq), qfs_record_counted(stored)};
+  return (QfsVerdict){order > 0    ? QFS_APPLY_APPLIED
+                      : order == 0 ? QFS_APPLY_SAME
+                                   : QFS_APPLY_SUPERSEDED,
+                      order > 0 || (order == 0 && record->seq > stored->seq),
+                      qfs_record_counted(stored)};
 }
 
 static gboolean apply_by_rule(QfsConnection *connection, const QfsRecord *record,
@@ -224,7 +235,8 @@ gboolean qfs_record_store_apply(QfsReplica *replica, const QfsRecord *record, gb
                                     : apply_by_rule(connection, record, out_result, error));
 }
 
-gboolean qfs_record_store_counted(QfsReplica *replica, const char *key, QfsCounted *out_stored, GError **error) {
+gboolean qfs_record_store_counted(QfsReplica *replica, const char *key, QfsCounted *out_stored,
+                                  GError **error) {
   return stored_count(qfs_connection(replica), key, out_stored, error);
 }
 
@@ -372,8 +384,8 @@ gboolean qfs_record_store_tombstone_scan(QfsReplica *replica, guint64 after_seq,
   return scan(replica, TRUE, after_seq, after_key, limit, out, out_more, error);
 }
 
-gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char *after, guint limit, gboolean whole,
-                               GPtrArray *out, gboolean *out_more, GError **error) {
+gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char *after, guint limit,
+                               gboolean whole, GPtrArray *out, gboolean *out_more, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   guint start = out->len;
   Page page = {.out = out,
@@ -400,7 +412,8 @@ gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char 
 }
 
 /* The heads of all rows of a statement that is bound; resets it. */
-static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement, GPtrArray *out, GError **error) {
+static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement, GPtrArray *out,
+                              GError **error) {
   g_autoptr(QfsCursor) cursor = statement;
   while (TRUE) {
     gboolean row;
@@ -415,7 +428,8 @@ static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement
   }
 }
 
-gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArray *out, GError **error) {
+gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArray *out,
+                                   GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_NUMBERED, error);
   const guint start = out->len;
@@ -454,7 +468,8 @@ gboolean qfs_record_store_wipe(QfsConnection *connection, GError **error) {
 
   if (statement == NULL || !qfs_connection_run(connection, statement, error))
     return FALSE;
-  connection->counters.records = connection->counters.tombstones = connection->counters.value_bytes = 0;
+  connection->counters.records = connection->counters.tombstones =
+      connection->counters.value_bytes = 0;
   qfs_version_cache_forget_all(connection->versions);
   return TRUE;
 }

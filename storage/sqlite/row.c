@@ -7,9 +7,9 @@
  */
 #include "storage/sqlite/row.h"
 
-#include "storage/sqlite/bad_row.h"
 #include "storage/broken.h"
 #include "storage/record/checksum.h"
+#include "storage/sqlite/bad_row.h"
 
 #include <string.h>
 
@@ -59,7 +59,8 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
   qfs_row_bind_key(statement, first, record->key);
   qfs_bind_u64(statement, first + COLUMN_TIMESTAMP, record->timestamp);
   qfs_bind_u64(statement, first + COLUMN_SEQ, record->seq);
-  sqlite3_bind_int64(statement, first + COLUMN_KIND, (gint64)record->kind | (gint64)attr->nlink << 8);
+  sqlite3_bind_int64(statement, first + COLUMN_KIND,
+                     (gint64)record->kind | (gint64)attr->nlink << 8);
   qfs_bind_u64(statement, first + COLUMN_NUMBER, record->number);
   sqlite3_bind_int64(statement, first + COLUMN_MODE, attr->mode);
   sqlite3_bind_int64(statement, first + COLUMN_UID, attr->uid);
@@ -75,8 +76,7 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
   qfs_bind_u64(statement, first + COLUMN_OBJECT_UNIQUE, record->object.unique);
   qfs_bind_u64(statement, first + COLUMN_TAIL_OFFSET, record->tail_offset);
   qfs_bind_u64(statement, first + COLUMN_CHECKSUM, checksum);
-  qfs_bind_u64(statement, first + COLUMN_HEAD_CHECKSUM,
-               qfs_record_head_checksum(record, checksum));
+  qfs_bind_u64(statement, first + COLUMN_HEAD_CHECKSUM, qfs_record_head_checksum(record, checksum));
   qfs_bind_bytes(statement, first + COLUMN_XATTRS, record->xattrs);
   qfs_bind_bytes(statement, first + COLUMN_SPANS, record->spans);
   qfs_bind_bytes(statement, first + COLUMN_DATA, record->tail);
@@ -137,15 +137,16 @@ static QfsRecord *read_columns(sqlite3_stmt *row, gboolean with_tail) {
 QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShape shape,
                         GError **error) {
   QfsKind kind = QFS_ROW_KIND(sqlite3_column_int64(row, COLUMN_KIND));
-  gboolean with_tail = shape == QFS_ROW_WHOLE ||
-                       (shape == QFS_ROW_LISTED && (kind == QFS_KIND_SYMLINK || kind == QFS_KIND_LINK));
+  gboolean with_tail =
+      shape == QFS_ROW_WHOLE ||
+      (shape == QFS_ROW_LISTED && (kind == QFS_KIND_SYMLINK || kind == QFS_KIND_LINK));
   guint64 checksum = qfs_column_u64(row, COLUMN_CHECKSUM);
   g_autoptr(QfsRecord) record = read_columns(row, with_tail);
 
-  gboolean is_intact = qfs_record_is_sound(record) &&
-                       qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) ==
-                           qfs_record_head_checksum(record, checksum) &&
-                       (!with_tail || checksum == qfs_record_checksum(record));
+  gboolean is_intact =
+      qfs_record_is_sound(record) &&
+      qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) == qfs_record_head_checksum(record, checksum) &&
+      (!with_tail || checksum == qfs_record_checksum(record));
   if (!is_intact && !BROKEN(storage_record_unchecked)) {
     g_autofree char *key = g_strescape(record->key, NULL);
     qfs_bad_row_note_record(connection, record->key);

@@ -16,7 +16,7 @@ typedef enum {
 } QfsRowShape;
 
 /* Column `kind`: the kind, and the number of names above it. */
-#define QFS_ROW_KIND(column) ((QfsKind)((column) & 255))
+#define QFS_ROW_KIND(column) ((QfsKind)((column)&255))
 #define QFS_ROW_NLINK(column) ((guint32)((column) >> 8))
 
 #define QFS_ROW_HEAD_COLUMNS 23
@@ -29,7 +29,8 @@ void qfs_row_bind_key(sqlite3_stmt *statement, int first, const char *key);
 /* The statement `id`, at the row of `key` if *out_row; to be reset (QfsCursor). NULL: failed. */
 sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key, gboolean *out_row,
                            GError **error);
-/* Binds the columns of a whole row from ?first on, sums included; `record` must live until the reset. */
+/* Binds the columns of a whole row from ?first on, sums included; `record` must live until the
+ * reset. */
 void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record);
 
 /* The record in the current row, its sums verified (S4); NULL with BAD_ROW. Without a tail in the

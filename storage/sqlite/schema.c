@@ -1,9 +1,9 @@
 /* schema.c - the tables of a replica, readable with the sqlite3 shell.
  *
  * A replica is one SQLite file, replica.db, with its log (replica.db-wal) and the log's index
- * (replica.db-shm) beside it, and the bytes of long values in replica.db-data (chunk_file.h). Its header
- * carries QFS_SCHEMA_APPLICATION_ID, and the version of the schema as user_version; a file with
- * another id, or of another version, is refused and not changed.
+ * (replica.db-shm) beside it, and the bytes of long values in replica.db-data (chunk_file.h). Its
+ * header carries QFS_SCHEMA_APPLICATION_ID, and the version of the schema as user_version; a file
+ * with another id, or of another version, is refused and not changed.
  *
  *   sqlite3 replica.db "select dir, name, data from record where name = 'colour'"
  *   sqlite3 replica.db "select * from keys"
@@ -38,13 +38,15 @@
 
 /* The columns of a version of a key, shared by record and intent. */
 #define RECORD_COLUMNS                                                                             \
-  "  dir TEXT NOT NULL,               -- number of the directory that it is in; '': the root\n"     \
+  "  dir TEXT NOT NULL,               -- number of the directory that it is in; '': the root\n"    \
   "  name TEXT NOT NULL,              -- what follows; '' in '' is the root\n"                     \
   "  timestamp INTEGER NOT NULL,      -- unsigned, the greatest wins\n"                            \
   "  seq INTEGER NOT NULL,            -- operation that wrote it: epoch << 35 | counter\n"         \
-  "  kind INTEGER NOT NULL,           -- 0 tombstone 1 value 2 directory 3 symlink 4 special 5 link\n" \
-  "                                   -- + 256 * number of links that name it\n"                    \
-  "  number INTEGER NOT NULL,         -- of the file; what is in a directory has its number as dir\n" \
+  "  kind INTEGER NOT NULL,           -- 0 tombstone 1 value 2 directory 3 symlink 4 special 5 "   \
+  "link\n"                                                                                         \
+  "                                   -- + 256 * number of links that name it\n"                   \
+  "  number INTEGER NOT NULL,         -- of the file; what is in a directory has its number as "   \
+  "dir\n"                                                                                          \
   "  mode INTEGER NOT NULL,\n"                                                                     \
   "  uid INTEGER NOT NULL,\n"                                                                      \
   "  gid INTEGER NOT NULL,\n"                                                                      \
@@ -61,7 +63,8 @@
   "  checksum INTEGER NOT NULL,       -- XXH3 of everything\n"                                     \
   "  head_checksum INTEGER NOT NULL,  -- XXH3 of everything but data\n"                            \
   "  xattrs BLOB NOT NULL,\n"                                                                      \
-  "  spans BLOB NOT NULL,             -- numbers of the writes whose chunks it has: pairs (from, to)\n"
+  "  spans BLOB NOT NULL,             -- numbers of the writes whose chunks it has: pairs (from, " \
+  "to)\n"
 
 #define KIND_WORD                                                                                  \
   "CASE kind & 255 WHEN 0 THEN 'tombstone' WHEN 1 THEN 'value' WHEN 2 THEN 'directory'"            \
@@ -85,25 +88,24 @@
 
 /* Every key's newest version, tombstones included. Catch-up reads in the order of operations. */
 #define RECORD_TABLE                                                                               \
-  "CREATE TABLE record (\n"                                                                        \
-  RECORD_COLUMNS                                                                                   \
-  "  data BLOB NOT NULL,              -- the value from tail_offset on; a symlink's target; a link's file\n"\
+  "CREATE TABLE record (\n" RECORD_COLUMNS "  data BLOB NOT NULL,              -- the value from " \
+  "tail_offset on; a symlink's target; a link's file\n"                                            \
   "  PRIMARY KEY (dir, name)\n"                                                                    \
   ");\n"                                                                                           \
-  "CREATE INDEX record_seq ON record (seq, " QFS_SCHEMA_KEY ");\n"                                 \
-  TOMBSTONE_INDEX OBJECT_INDEX NUMBER_INDEX
+  "CREATE INDEX record_seq ON record (seq, " QFS_SCHEMA_KEY                                        \
+  ");\n" TOMBSTONE_INDEX OBJECT_INDEX NUMBER_INDEX
 /* Batches over several keys that were decided and are to be rolled forward. */
 #define INTENT_TABLE                                                                               \
   "CREATE TABLE intent (\n"                                                                        \
   "  id INTEGER NOT NULL,\n"                                                                       \
   "  pos INTEGER NOT NULL,            -- from 0\n"                                                 \
-  "  total INTEGER NOT NULL,          -- records of this batch, the same in every row\n"           \
-  RECORD_COLUMNS "  data BLOB NOT NULL,\n"                                                         \
+  "  total INTEGER NOT NULL,          -- records of this batch, the same in every "                \
+  "row\n" RECORD_COLUMNS "  data BLOB NOT NULL,\n"                                                 \
   "  PRIMARY KEY (id, pos)\n"                                                                      \
   ");\n"
 /* For people. Directories whose records other nodes have are called by their numbers. */
 #define KEYS_VIEW                                                                                  \
-  "CREATE VIEW keys AS WITH RECURSIVE directory (dir, path) AS (\n"                                 \
+  "CREATE VIEW keys AS WITH RECURSIVE directory (dir, path) AS (\n"                                \
   "  SELECT '', '' UNION ALL\n"                                                                    \
   "  SELECT CAST(number AS TEXT), path || name || '/' FROM directory JOIN record USING (dir)\n"    \
   "  WHERE kind = 2 AND name <> '')\n"                                                             \
@@ -112,26 +114,34 @@
   "  " KIND_WORD " AS kind,\n"                                                                     \
   "  printf('%u', timestamp) AS timestamp,\n"                                                      \
   "  size,\n"                                                                                      \
-  "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 THEN data END AS value -- NULL: in chunks\n" \
+  "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 THEN data END AS value -- NULL: in "    \
+  "chunks\n"                                                                                       \
   "FROM record LEFT JOIN directory USING (dir);\n"
 
 /* The same of chunk. The bytes of block N begin at 65536 * N in replica.db-data. */
 #define CHUNKS_VIEW                                                                                \
   "CREATE VIEW chunks AS SELECT\n"                                                                 \
-  "  " PLAIN("object_placement") " AS object_placement,\n"                                         \
-  "  " PLAIN("object_unique") " AS object_unique,\n"                                               \
-  "  idx,\n"                                                                                       \
-  "  " PLAIN("version") " AS version,\n"                                                           \
-  "  seq,\n"                                                                                       \
-  "  CASE typeof(data) WHEN 'integer' THEN data & 131071 ELSE length(data) END AS bytes,\n"        \
-  "  CASE typeof(data) WHEN 'integer' THEN data >> 17 END AS block -- NULL: they are in the row\n" \
-  "FROM chunk;\n"
+  "  " PLAIN(                                                                                      \
+      "object_placement") " AS object_placement,\n"                                                \
+                          "  " PLAIN(                                                              \
+                              "object_unique") " AS object_unique,\n"                              \
+                                               "  idx,\n"                                          \
+                                               "  " PLAIN(                                         \
+                                                   "version") " AS version,\n"                     \
+                                                              "  seq,\n"                           \
+                                                              "  CASE typeof(data) WHEN "          \
+                                                              "'integer' THEN data & 131071 ELSE " \
+                                                              "length(data) END AS bytes,\n"       \
+                                                              "  CASE typeof(data) WHEN "          \
+                                                              "'integer' THEN data >> 17 END AS "  \
+                                                              "block -- NULL: they are in the "    \
+                                                              "row\n"                              \
+                                                              "FROM chunk;\n"
 
-static const char create_sql[] =
-    RECORD_TABLE
+static const char create_sql[] = RECORD_TABLE
 
-    /* The parts of long values. A row is replaced by adding one of a higher version; it belongs to the records
-     * of which `spans` have its version. */
+    /* The parts of long values. A row is replaced by adding one of a higher version; it belongs to
+     * the records of which `spans` have its version. */
     "CREATE TABLE chunk (\n"
     "  object_placement INTEGER NOT NULL, -- sign bit flipped, see the view chunks\n"
     "  object_unique INTEGER NOT NULL,  -- sign bit flipped\n"
@@ -140,7 +150,8 @@ static const char create_sql[] =
     "  seq INTEGER NOT NULL,\n"
     "  checksum INTEGER NOT NULL,       -- XXH3 of everything\n"
     "  head_checksum INTEGER NOT NULL,  -- XXH3 of everything but data\n"
-    "  data BLOB NOT NULL,              -- up to 65536 bytes, what is missing reads as zeros; or an integer,\n"
+    "  data BLOB NOT NULL,              -- up to 65536 bytes, what is missing reads as zeros; or "
+    "an integer,\n"
     "                                   -- which tells where they are: see the view chunks\n"
     "  PRIMARY KEY (object_placement, object_unique, idx, version)\n"
     ");\n"
@@ -175,7 +186,9 @@ static const char create_sql[] =
 static char *plain(const char *sql) {
   GString *text = g_string_new(NULL);
   for (; *sql != '\0'; sql++) {
-    const char *end = g_str_has_prefix(sql, "--") ? "\n" : g_str_has_prefix(sql, "/*") ? "*/" : NULL;
+    const char *end = g_str_has_prefix(sql, "--")   ? "\n"
+                      : g_str_has_prefix(sql, "/*") ? "*/"
+                                                    : NULL;
     if (end != NULL) {
       sql = strstr(sql + 2, end);
       if (sql == NULL)
@@ -200,9 +213,10 @@ static gboolean makes(const char *sql) {
 }
 
 gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
-  static const char sql_all[] =
-      "SELECT type = 'index', name, sql FROM sqlite_schema WHERE sql IS NOT NULL AND type <> 'trigger'"
-      " AND lower(tbl_name) IN ('record', 'chunk', 'intent', 'meta', 'view_node', 'view_unsettled')";
+  static const char sql_all[] = "SELECT type = 'index', name, sql FROM sqlite_schema WHERE sql IS "
+                                "NOT NULL AND type <> 'trigger'"
+                                " AND lower(tbl_name) IN ('record', 'chunk', 'intent', 'meta', "
+                                "'view_node', 'view_unsettled')";
   g_autoptr(GString) drop = g_string_new(NULL);
   g_autofree char *foreign = NULL;
   sqlite3_stmt *statement = NULL;
@@ -210,7 +224,8 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
     return qfs_connection_fail(connection, "its schema can't be read", error);
   int code;
   while ((code = sqlite3_step(statement)) == SQLITE_ROW) {
-    const char *name = (const char *)sqlite3_column_text(statement, 1), *sql = (const char *)sqlite3_column_text(statement, 2);
+    const char *name = (const char *)sqlite3_column_text(statement, 1),
+               *sql = (const char *)sqlite3_column_text(statement, 2);
     if (name == NULL || sql == NULL || makes(sql))
       continue;
     char *quoted = sqlite3_mprintf("%w", name);
@@ -252,7 +267,8 @@ gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state
                                     version, QFS_SCHEMA_VERSION);
   if (version < QFS_SCHEMA_VERSION)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_FORMAT, error,
-                                    "has schema version %" G_GINT64_FORMAT ", and this program knows %d: mount the store with"
+                                    "has schema version %" G_GINT64_FORMAT
+                                    ", and this program knows %d: mount the store with"
                                     " the quorumfs that made it, and copy its files to a new one",
                                     version, QFS_SCHEMA_VERSION);
   *out_state = QFS_SCHEMA_CURRENT;

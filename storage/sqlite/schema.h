@@ -23,8 +23,9 @@ typedef enum {
 /* Looks at the file and changes nothing. FALSE: foreign or of another version (FORMAT), or
  * unreadable. */
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error);
-/* Of a file of the current version: are its tables those that this program makes? FALSE: CORRUPT. Triggers and views, which never
- * act here (connection.c), and tables of other names are let be; indexes that somebody added to ours go. */
+/* Of a file of the current version: are its tables those that this program makes? FALSE: CORRUPT.
+ * Triggers and views, which never act here (connection.c), and tables of other names are let be;
+ * indexes that somebody added to ours go. */
 gboolean qfs_schema_check(QfsConnection *connection, GError **error);
 /* Tables, version and application id, within the caller's transaction. */
 gboolean qfs_schema_create(QfsConnection *connection, GError **error);

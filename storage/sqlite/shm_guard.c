@@ -99,7 +99,8 @@ static void on_bus(int number, siginfo_t *info, void *context) {
     sched_yield();
   const Owner owner = owner_of(page);
   /* OF_MEMORY: another thread was hit there, too, and was quicker. */
-  const gboolean goes_on = info->si_code == BUS_ADRERR && (owner == OF_MEMORY || (owner == OF_INDEX && replace(page)));
+  const gboolean goes_on =
+      info->si_code == BUS_ADRERR && (owner == OF_MEMORY || (owner == OF_INDEX && replace(page)));
   g_atomic_int_set(&is_busy, 0);
   if (!goes_on)
     signal(SIGBUS, SIG_DFL); /* and it is hit again */
@@ -114,11 +115,15 @@ void qfs_shm_guard_install(void) {
 
 /* ---- what became of an index ---- */
 
-guint qfs_shm_guard_hits(void) { return __atomic_load_n(&n_hits, __ATOMIC_ACQUIRE); }
+guint qfs_shm_guard_hits(void) {
+  return __atomic_load_n(&n_hits, __ATOMIC_ACQUIRE);
+}
 
 static gboolean is_mapped_at(sqlite3_file *file, guintptr page) {
   volatile void *region = NULL;
-  for (int i = 0; file->pMethods->xShmMap(file, i, REGION_BYTES, 0, &region) == SQLITE_OK && region != NULL; i++)
+  for (int i = 0;
+       file->pMethods->xShmMap(file, i, REGION_BYTES, 0, &region) == SQLITE_OK && region != NULL;
+       i++)
     if (page >= (guintptr)region && page < (guintptr)region + REGION_BYTES)
       return TRUE;
   return FALSE;

@@ -10,7 +10,8 @@
   "dir, name, timestamp, seq, kind, number, mode, uid, gid, rdev, size, atime_ns, mtime_ns,"       \
   " ctime_ns, btime_ns, digest, object_placement, object_unique, tail_offset, checksum,"           \
   " head_checksum, xattrs, spans"
-/* A listing shows where a symlink points to and which file a link names, and reads no other data. */
+/* A listing shows where a symlink points to and which file a link names, and reads no other
+ * data. */
 #define HEAD_AND_TARGET HEAD ", CASE WHEN kind & 255 IN (3, 5) THEN data END"
 #define BODY HEAD ", data"
 #define BODY_PLACES "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?"
@@ -46,19 +47,21 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_META_SALT] = "SELECT value FROM meta WHERE name = 'redo_salt'",
     [QFS_SQL_VIEW_NODE_SET] = "INSERT INTO view_node (node, in_sync, base, left_mark, generation)"
                               " VALUES (?1, ?2, ?3, ?4, ?5)",
-    [QFS_SQL_VIEW_NODE_ALL] =
-        "SELECT node, in_sync, base, left_mark, generation FROM view_node",
+    [QFS_SQL_VIEW_NODE_ALL] = "SELECT node, in_sync, base, left_mark, generation FROM view_node",
     [QFS_SQL_VIEW_NODE_CLEAR] = "DELETE FROM view_node",
-    [QFS_SQL_VIEW_UNSETTLED_SET] = "INSERT INTO view_unsettled (pos, nodes, replicas) VALUES (?1, ?2, ?3)",
+    [QFS_SQL_VIEW_UNSETTLED_SET] =
+        "INSERT INTO view_unsettled (pos, nodes, replicas) VALUES (?1, ?2, ?3)",
     [QFS_SQL_VIEW_UNSETTLED_ALL] = "SELECT pos, nodes, replicas FROM view_unsettled ORDER BY pos",
     [QFS_SQL_VIEW_UNSETTLED_CLEAR] = "DELETE FROM view_unsettled",
 
     [QFS_SQL_RECORD_GET] = "SELECT " BODY " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
-    [QFS_SQL_RECORD_KIND] = "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
+    [QFS_SQL_RECORD_KIND] =
+        "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
     /* A row keeps its place and its entry in the index of keys. */
     [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PLACES ")"
-                           " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = excluded.number, " BODY_EXCLUDED,
+                           " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = "
+                           "excluded.number, " BODY_EXCLUDED,
     /* SQLite writes each index anew that a column of SET is in, though it has the same value. */
     [QFS_SQL_RECORD_RENEW] = "INSERT INTO record (" BODY ") VALUES (" BODY_PLACES ")"
                              " ON CONFLICT (dir, name) DO UPDATE SET " BODY_EXCLUDED
@@ -68,20 +71,21 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                                   " AND " QFS_SCHEMA_KEY " > ?2 ORDER BY " QFS_SCHEMA_KEY,
     [QFS_SQL_RECORD_SCAN_ABOVE] = "SELECT " BODY " FROM record WHERE seq > ?1"
                                   " ORDER BY seq, " QFS_SCHEMA_KEY,
-    [QFS_SQL_RECORD_COUNT_ABOVE] = "SELECT count(*) FROM (SELECT 1 FROM record WHERE seq > ?1 LIMIT ?2)",
-    [QFS_SQL_TOMBSTONE_SCAN_EQUAL] =
-        "SELECT " BODY " FROM record WHERE kind = 0 AND seq = ?1"
-        " AND " QFS_SCHEMA_KEY " > ?2 ORDER BY " QFS_SCHEMA_KEY,
-    [QFS_SQL_TOMBSTONE_SCAN_ABOVE] =
-        "SELECT " BODY " FROM record WHERE kind = 0 AND seq > ?1"
-        " ORDER BY seq, " QFS_SCHEMA_KEY,
+    [QFS_SQL_RECORD_COUNT_ABOVE] =
+        "SELECT count(*) FROM (SELECT 1 FROM record WHERE seq > ?1 LIMIT ?2)",
+    [QFS_SQL_TOMBSTONE_SCAN_EQUAL] = "SELECT " BODY " FROM record WHERE kind = 0 AND seq = ?1"
+                                     " AND " QFS_SCHEMA_KEY " > ?2 ORDER BY " QFS_SCHEMA_KEY,
+    [QFS_SQL_TOMBSTONE_SCAN_ABOVE] = "SELECT " BODY " FROM record WHERE kind = 0 AND seq > ?1"
+                                     " ORDER BY seq, " QFS_SCHEMA_KEY,
     [QFS_SQL_RECORD_LIST] =
         "SELECT " HEAD_AND_TARGET " FROM record WHERE dir = ?1 AND name > ?2 ORDER BY name",
     [QFS_SQL_RECORD_NUMBERED] = "SELECT " HEAD " FROM record WHERE kind <> 0 AND number = ?1",
     [QFS_SQL_RECORD_LIST_WHOLE] =
         "SELECT " BODY " FROM record WHERE dir = ?1 AND name > ?2 ORDER BY name",
-    [QFS_SQL_RECORD_WALK] = "SELECT " BODY " FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
-    [QFS_SQL_RECORD_WALK_HEADS] = "SELECT " HEAD " FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
+    [QFS_SQL_RECORD_WALK] =
+        "SELECT " BODY " FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
+    [QFS_SQL_RECORD_WALK_HEADS] =
+        "SELECT " HEAD " FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
     [QFS_SQL_RECORD_OF_OBJECT] =
         "SELECT " HEAD " FROM record WHERE object_unique <> 0 AND object_placement = ?1"
         " AND object_unique = ?2",
@@ -98,20 +102,24 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                           " UNION ALL "
                           "SELECT * FROM (SELECT " CHUNK_HEAD ", NULL FROM chunk WHERE " CHUNK_IS
                           " AND idx = ?3 AND version > ?4 ORDER BY version LIMIT 1)",
-    [QFS_SQL_CHUNK_TRIM] = "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 RETURNING " CHUNK_PLACE,
-    [QFS_SQL_CHUNK_REMOVE] = "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4 RETURNING " CHUNK_PLACE,
-    [QFS_SQL_CHUNK_DROP] =
-        "DELETE FROM chunk WHERE " CHUNK_IS " AND (idx, version) IN"
-        " (SELECT idx, version FROM chunk WHERE " CHUNK_IS " ORDER BY idx, version LIMIT ?3) RETURNING " CHUNK_PLACE,
+    [QFS_SQL_CHUNK_TRIM] =
+        "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 RETURNING " CHUNK_PLACE,
+    [QFS_SQL_CHUNK_REMOVE] =
+        "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4 RETURNING " CHUNK_PLACE,
+    [QFS_SQL_CHUNK_DROP] = "DELETE FROM chunk WHERE " CHUNK_IS " AND (idx, version) IN"
+                           " (SELECT idx, version FROM chunk WHERE " CHUNK_IS
+                           " ORDER BY idx, version LIMIT ?3) RETURNING " CHUNK_PLACE,
     [QFS_SQL_CHUNK_ANY] = "SELECT 1 FROM chunk WHERE " CHUNK_IS " LIMIT 1",
     [QFS_SQL_CHUNK_EXACT] =
         "SELECT " CHUNK_HEAD ", data FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
-    [QFS_SQL_CHUNK_WALK] = "SELECT " CHUNK_HEAD ", data FROM chunk"
-                           " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
-                           " ORDER BY object_placement, object_unique, idx, version",
+    [QFS_SQL_CHUNK_WALK] =
+        "SELECT " CHUNK_HEAD ", data FROM chunk"
+        " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
+        " ORDER BY object_placement, object_unique, idx, version",
     [QFS_SQL_CHUNK_SCAN] = "SELECT " CHUNK_HEAD CHUNK_AFTER,
     [QFS_SQL_CHUNK_SCAN_DATA] = "SELECT " CHUNK_HEAD ", data" CHUNK_AFTER,
-    [QFS_SQL_CHUNK_COUNT_ABOVE] = "SELECT count(*) FROM (SELECT 1 FROM chunk WHERE seq > ?1 LIMIT ?2)",
+    [QFS_SQL_CHUNK_COUNT_ABOVE] =
+        "SELECT count(*) FROM (SELECT 1 FROM chunk WHERE seq > ?1 LIMIT ?2)",
     [QFS_SQL_CHUNK_LIST] =
         "SELECT " CHUNK_HEAD " FROM chunk"
         " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
@@ -119,7 +127,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_CHUNK_CLEAR] = "DELETE FROM chunk",
     [QFS_SQL_CHUNK_PLACE] = "SELECT " CHUNK_PLACE " FROM chunk"
                             " WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
-    [QFS_SQL_CHUNK_PLACES] = "SELECT " CHUNK_PLACE ", rowid FROM chunk WHERE rowid > ?1 ORDER BY rowid",
+    [QFS_SQL_CHUNK_PLACES] =
+        "SELECT " CHUNK_PLACE ", rowid FROM chunk WHERE rowid > ?1 ORDER BY rowid",
 
     [QFS_SQL_INTENT_PUT] =
         "INSERT INTO intent (id, pos, total, " BODY ") VALUES (?, ?, ?, " BODY_PLACES ")",

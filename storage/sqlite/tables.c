@@ -18,20 +18,20 @@
  *
  * Threading: one thread at a time per object; objects share nothing.
  */
-#include "storage/sqlite/quarantine.h"
-#include "storage/sqlite/bad_row.h"
 #include "storage/broken.h"
+#include "storage/files/dying.h"
+#include "storage/files/lock_file.h"
+#include "storage/files/plain_file.h"
+#include "storage/files/side_file.h"
+#include "storage/log/write_buffer.h"
+#include "storage/sqlite/bad_row.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/connection.h"
-#include "storage/files/dying.h"
-#include "storage/log/write_buffer.h"
 #include "storage/sqlite/intent.h"
-#include "storage/files/lock_file.h"
 #include "storage/sqlite/meta.h"
-#include "storage/files/plain_file.h"
+#include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/record_store.h"
 #include "storage/sqlite/schema.h"
-#include "storage/files/side_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -71,8 +71,8 @@ static gboolean make_directory(const char *dir, GError **error) {
   return sync_directory(parent, error);
 }
 
-/* SQLite's own, for everything that is done to the file and its log. To ask for it starts SQLite, after which nothing
- * can be configured. */
+/* SQLite's own, for everything that is done to the file and its log. To ask for it starts SQLite,
+ * after which nothing can be configured. */
 static sqlite3_vfs *file_layer(void) {
   qfs_connection_configure();
   return sqlite3_vfs_find(NULL);
@@ -86,10 +86,10 @@ static gboolean file_exists(const char *dir) {
   return vfs->xAccess(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK && exists;
 }
 
-/* The file, if there is one, and its logs. Logs that a deleted file left behind must not be taken for a
- * new one's. */
+/* The file, if there is one, and its logs. Logs that a deleted file left behind must not be taken
+ * for a new one's. */
 static void remove_files(const char *dir) {
-  static const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-shm",
+  static const char *const names[] = {"replica.db",         "replica.db-wal",  "replica.db-shm",
                                       "replica.db-journal", "replica.db-redo", "replica.db-data"};
   sqlite3_vfs *vfs = file_layer();
   for (guint i = 0; i < G_N_ELEMENTS(names); i++) {
@@ -129,7 +129,8 @@ static int take_lock(const char *dir, guint32 node, GError **error) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
                 "%s is in use by process %d, which ends when the disk answers", dir, file.holder);
   else
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "%s is in use by another process (process %d)", dir, file.holder);
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+                "%s is in use by another process (process %d)", dir, file.holder);
   return -1;
 }
 
@@ -184,15 +185,16 @@ static gboolean prepare_file(QfsConnection *connection, guint32 node, gboolean c
   return FALSE;
 }
 
-/* Also sets a file aside that was to be emptied and is too damaged for that: the next opening makes a new
- * one. */
+/* Also sets a file aside that was to be emptied and is too damaged for that: the next opening makes
+ * a new one. */
 static void close_replica(QfsReplica *replica) {
   QfsConnection *connection = qfs_connection(replica);
   g_autofree char *dir = connection->is_beyond_repair ? g_strdup(connection->dir) : NULL;
   int lock_fd = connection->lock_fd;
 
   connection->lock_fd = -1; /* kept until the files are gone */
-  if (connection->watch != NULL && qfs_blocks_leaving(connection->blocks) > 0 && qfs_connection_is_usable(connection, NULL))
+  if (connection->watch != NULL && qfs_blocks_leaving(connection->blocks) > 0 &&
+      qfs_connection_is_usable(connection, NULL))
     qfs_connection_sync_log(connection, NULL);
   qfs_blocks_give_space(connection->blocks, TRUE);
   qfs_connection_close(connection);
@@ -214,12 +216,13 @@ static void rollback(QfsReplica *replica) {
   qfs_connection_rollback(qfs_connection(replica));
 }
 
-/* Is what is left after a wipe a file to build on? Little is left to look at: a few tables, and the list of
- * free pages. */
+/* Is what is left after a wipe a file to build on? Little is left to look at: a few tables, and the
+ * list of free pages. */
 static gboolean is_sound(QfsConnection *connection, GError **error) {
   sqlite3_stmt *statement = NULL;
 
-  if (sqlite3_prepare_v2(connection->db, "PRAGMA quick_check(1)", -1, &statement, NULL) != SQLITE_OK ||
+  if (sqlite3_prepare_v2(connection->db, "PRAGMA quick_check(1)", -1, &statement, NULL) !=
+          SQLITE_OK ||
       sqlite3_step(statement) != SQLITE_ROW) {
     qfs_connection_fail(connection, "can't be checked", error);
     sqlite3_finalize(statement);
@@ -254,7 +257,8 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   const char *objection = qfs_blocks_objection(connection->blocks);
   if (objection != NULL)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s", objection);
-  if (!qfs_connection_checkpoint(connection, everything, error) || !qfs_chunk_store_search(connection, everything, error))
+  if (!qfs_connection_checkpoint(connection, everything, error) ||
+      !qfs_chunk_store_search(connection, everything, error))
     return FALSE;
   if (qfs_blocks_leaving(connection->blocks) > (everything ? 0 : QFS_BLOCKS_KEPT) &&
       !qfs_connection_sync_log(connection, error))
@@ -299,10 +303,12 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .tombstones = counters.tombstones,
       .chunks = counters.chunks,
       .value_bytes = counters.value_bytes,
-      .bytes =
-          qfs_connection_file_size(connection, "replica.db") + qfs_connection_file_size(connection, "replica.db-wal") +
-          qfs_connection_file_size(connection, "replica.db-redo") + qfs_blocks_size(connection->blocks),
-      .reusable = pragma_number(connection, "PRAGMA freelist_count") * page_size + qfs_blocks_spare(connection->blocks),
+      .bytes = qfs_connection_file_size(connection, "replica.db") +
+               qfs_connection_file_size(connection, "replica.db-wal") +
+               qfs_connection_file_size(connection, "replica.db-redo") +
+               qfs_blocks_size(connection->blocks),
+      .reusable = pragma_number(connection, "PRAGMA freelist_count") * page_size +
+                  qfs_blocks_spare(connection->blocks),
       .owed = owed(connection, page_size),
       .is_quarantine_gone = !qfs_replica_has_quarantine(connection->dir),
       .disk = dir.st_dev,
@@ -318,8 +324,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
 /* Rows that are counted one by one, in less time than it takes to read a thousandth of them. */
 #define COUNTED_MAX 1000000
 
-static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records, guint64 *out_chunks,
-                            GError **error) {
+static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records,
+                            guint64 *out_chunks, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   const QfsCounters *all = &connection->counters;
   guint64 *const counts[] = {out_records, out_chunks};
@@ -417,8 +423,8 @@ gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 inde
   return TRUE;
 }
 
-QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create,
-                            gboolean sync_always, GError **error) {
+QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboolean sync_always,
+                            GError **error) {
   if (!create && !file_exists(dir)) {
     set_absent_error(dir, error);
     return NULL;
@@ -449,10 +455,12 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create,
     return NULL;
   connection->committed_counters = connection->counters;
   const char *damage = NULL;
-  const gboolean is_open = qfs_blocks_open(connection->blocks, connection->counters.blocks, &damage);
+  const gboolean is_open =
+      qfs_blocks_open(connection->blocks, connection->counters.blocks, &damage);
   if (!is_open || damage != NULL) {
-    qfs_connection_fail_with(connection, is_open ? QFS_REPLICA_ERROR_CORRUPT : QFS_REPLICA_ERROR_IO, error, "%s",
-                             is_open ? damage : "the file with the bytes of its chunks can't be opened");
+    qfs_connection_fail_with(
+        connection, is_open ? QFS_REPLICA_ERROR_CORRUPT : QFS_REPLICA_ERROR_IO, error, "%s",
+        is_open ? damage : "the file with the bytes of its chunks can't be opened");
     return NULL;
   }
   connection->watch = qfs_file_watch_new(connection->path);
@@ -479,4 +487,6 @@ QfsReplica *qfs_tables_open_reader(const char *dir, GError **error) {
   return &g_steal_pointer(&connection)->base;
 }
 
-guint qfs_sqlite_replica_schema(void) { return QFS_SCHEMA_VERSION; }
+guint qfs_sqlite_replica_schema(void) {
+  return QFS_SCHEMA_VERSION;
+}

@@ -29,7 +29,8 @@ const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const cha
   return head != NULL && head->key != NULL && strcmp(head->key, key) == 0 ? head : NULL;
 }
 
-void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind, guint64 value_bytes) {
+void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind,
+                            guint64 value_bytes) {
   QfsHead *head = &versions->place[place_of(key)];
   if (head->key == NULL || strcmp(head->key, key) != 0) {
     g_free(head->key);

@@ -2,8 +2,9 @@
  *
  *   load STORE NODES REPLICAS KEYS [SIZE [PER_DIRECTORY]]
  *
- * Makes the store if there is none; keys load/DDD/N of SIZE bytes (default 40), a thousand in each directory. As many
- * requests are under way as keeps the nodes' transactions full. The last line tells how long it took.
+ * Makes the store if there is none; keys load/DDD/N of SIZE bytes (default 40), a thousand in each
+ * directory. As many requests are under way as keeps the nodes' transactions full. The last line
+ * tells how long it took.
  */
 #include "cluster/engine.h"
 
@@ -17,8 +18,8 @@
 typedef struct {
   pthread_mutex_t lock;
   pthread_cond_t changed;
-  guint under_way; /* lock */
-  guint64 failed;  /* lock */
+  guint under_way;   /* lock */
+  guint64 failed;    /* lock */
   guint64 directory; /* lock: that was made last */
   QfsStatus first_failure;
 } Load;
@@ -121,7 +122,8 @@ int main(int argc, char **argv) {
   const double seconds = (double)(g_get_monotonic_time() - started_us) / 1e6;
   qfs_engine_close(engine, 600000);
   if (load.failed > 0) {
-    g_printerr("load: %" G_GUINT64_FORMAT " of %" G_GUINT64_FORMAT " keys failed, the first with %s\n",
+    g_printerr("load: %" G_GUINT64_FORMAT " of %" G_GUINT64_FORMAT
+               " keys failed, the first with %s\n",
                load.failed, keys, qfs_status_name(load.first_failure));
     return 1;
   }

@@ -1,19 +1,25 @@
-/* measure.c - runs one operation on one store for a while and prints how long it took, as one line of JSON.
+/* measure.c - runs one operation on one store for a while and prints how long it took, as one line
+ * of JSON.
  *
- *   measure KIND:WHERE OPERATION [--size BYTES] [--clients N] [--seconds S] [--count N] [--keys N] [--random] [--tag TEXT]
+ *   measure KIND:WHERE OPERATION [--size BYTES] [--clients N] [--seconds S] [--count N] [--keys N]
+ *   [--random] [--tag TEXT]
  *
  * KIND:WHERE is file:DIRECTORY, sqlite:FILE, engine:STORE, redis:PORT or etcd:PORT. OPERATION:
  *   fill            makes the keys that the others use (not measured)
- *   get             of one of `keys` values, in turn or by lot   missing   of a key that is not there
+ *   get             of one of `keys` values, in turn or by lot
+ *   missing         of a key that is not there
  *   get-each        of each value once, and no more           stat, pread  (of an open file)
  *   put             over existing values                      put-new   of keys that were not there
  *   put-durable     over existing values, on stable storage   append, delete
- *   rename, link    of new values, to names that are not there   unlink   of one of two names of a value
+ *   rename, link    of new values, to names that are not there
+ *   unlink          of one of two names of a value
  *   mixed           95 gets to 5 puts, keys by lot
  *
- * Each client is a thread with a connection of its own, and with keys of its own where it writes. Latencies are taken
- * around each operation. Prints {"ops":,"failed":,"seconds":,"median_us":,"p99_us":,"p999_us":,"max_us":}; of mixed also
- * "put_p99_us", and "torn", the gets that met a value that was being replaced: empty or in part. Exit status 1 if an operation failed.
+ * Each client is a thread with a connection of its own, and with keys of its own where it writes.
+ * Latencies are taken around each operation. Prints
+ * {"ops":,"failed":,"seconds":,"median_us":,"p99_us":,"p999_us":,"max_us":}; of mixed also
+ * "put_p99_us", and "torn", the gets that met a value that was being replaced: empty or in part.
+ * Exit status 1 if an operation failed.
  */
 #include "measure.h"
 
@@ -23,8 +29,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define MIXED_PUTS 20    /* one of so many is a put */
-#define PREPARED 200     /* values made, unmeasured, before so many operations on them */
+#define MIXED_PUTS 20 /* one of so many is a put */
+#define PREPARED 200  /* values made, unmeasured, before so many operations on them */
 
 static struct {
   gint size, clients, count, keys;
@@ -48,10 +54,10 @@ typedef struct {
   const Target *target;
   gpointer connection;
   const char *operation;
-  GArray *took;     /* ns, guint64 */
-  GArray *puts;     /* of mixed */
+  GArray *took; /* ns, guint64 */
+  GArray *puts; /* of mixed */
   guint64 failed;
-  guint64 torn;     /* gets of mixed that read less than a value */
+  guint64 torn; /* gets of mixed that read less than a value */
   char *value, *buffer;
   guint64 random;
 } Client;
@@ -71,7 +77,9 @@ static guint64 next_random(Client *client) {
 
 /* ---- one operation ---- */
 
-static void shared_key(char *key, guint64 i) { g_snprintf(key, 64, "k%u", (guint)(i % (guint)options.keys)); }
+static void shared_key(char *key, guint64 i) {
+  g_snprintf(key, 64, "k%u", (guint)(i % (guint)options.keys));
+}
 
 /* Clients write keys of their own: what is measured is the store and not their quarrel. */
 static void own_key(const Client *client, char *key, guint64 i) {
@@ -80,11 +88,13 @@ static void own_key(const Client *client, char *key, guint64 i) {
 }
 
 static void new_key(const Client *client, char *key, guint64 i) {
-  g_snprintf(key, 64, "n%s-%u-%u", options.tag != NULL ? options.tag : "", client->number, (guint)i);
+  g_snprintf(key, 64, "n%s-%u-%u", options.tag != NULL ? options.tag : "", client->number,
+             (guint)i);
 }
 
 static gboolean get(Client *client, const char *key) {
-  return client->target->get(client->connection, key, client->buffer, (gsize)options.size + 1) == options.size;
+  return client->target->get(client->connection, key, client->buffer, (gsize)options.size + 1) ==
+         options.size;
 }
 
 static gboolean put(Client *client, const char *key, gboolean durable) {
@@ -110,7 +120,8 @@ static gboolean do_stat(Client *client, guint64 i) {
 }
 
 static gboolean do_pread(Client *client, guint64 i) {
-  return client->target->read_open(client->connection, client->buffer, (gsize)options.size + 1) == options.size;
+  return client->target->read_open(client->connection, client->buffer, (gsize)options.size + 1) ==
+         options.size;
 }
 
 static gboolean do_put(Client *client, guint64 i) {
@@ -143,7 +154,9 @@ static gboolean do_delete(Client *client, guint64 i) {
   return client->target->remove(client->connection, key);
 }
 
-static void other_name(char *other, const char *key) { g_snprintf(other, 64, "other-%s", key); }
+static void other_name(char *other, const char *key) {
+  g_snprintf(other, 64, "other-%s", key);
+}
 
 static gboolean do_rename(Client *client, guint64 i) {
   char key[64], other[64];
@@ -159,7 +172,9 @@ static gboolean do_link(Client *client, guint64 i) {
   return client->target->link(client->connection, key, other);
 }
 
-static gboolean put_two_names(Client *client, guint64 i) { return do_put_new(client, i) && do_link(client, i); }
+static gboolean put_two_names(Client *client, guint64 i) {
+  return do_put_new(client, i) && do_link(client, i);
+}
 
 static const struct {
   const char *name;
@@ -187,7 +202,8 @@ static void measured(Client *client, Operation operation, guint64 i) {
   guint64 took = now_ns() - before;
   g_array_append_val(client->took, took);
   if (!good && client->failed++ == 0)
-    g_printerr("measure: %s %s failed: %s\n", client->target->name, client->operation, g_strerror(errno));
+    g_printerr("measure: %s %s failed: %s\n", client->target->name, client->operation,
+               g_strerror(errno));
 }
 
 static gboolean goes_on(const Client *client, guint64 i, guint64 until_ns) {
@@ -207,7 +223,8 @@ static void run_mixed(Client *client, guint64 until_ns) {
       shared_key(key, drawn >> 32);
     guint64 before = now_ns();
     gssize got = puts ? (put(client, key, FALSE) ? options.size : -1)
-                      : client->target->get(client->connection, key, client->buffer, (gsize)options.size + 1);
+                      : client->target->get(client->connection, key, client->buffer,
+                                            (gsize)options.size + 1);
     guint64 took = now_ns() - before;
     g_array_append_val(puts ? client->puts : client->took, took);
     client->failed += got < 0;
@@ -281,24 +298,26 @@ static int print_result(Client *clients, double seconds) {
   }
   g_array_sort(took, compare);
   g_array_sort(puts, compare);
-  g_print("{\"ops\":%u,\"failed\":%" G_GUINT64_FORMAT ",\"seconds\":%.4f,\"median_us\":%.2f,\"p99_us\":%.2f,\"p999_us\":%.2f,"
+  g_print("{\"ops\":%u,\"failed\":%" G_GUINT64_FORMAT
+          ",\"seconds\":%.4f,\"median_us\":%.2f,\"p99_us\":%.2f,\"p999_us\":%.2f,"
           "\"max_us\":%.2f",
           took->len + puts->len, failed, seconds, quantile_us(took, 0.5), quantile_us(took, 0.99),
           quantile_us(took, 0.999), quantile_us(took, 1));
   if (puts->len > 0)
-    g_print(",\"put_median_us\":%.2f,\"put_p99_us\":%.2f,\"torn\":%" G_GUINT64_FORMAT, quantile_us(puts, 0.5),
-            quantile_us(puts, 0.99), torn);
+    g_print(",\"put_median_us\":%.2f,\"put_p99_us\":%.2f,\"torn\":%" G_GUINT64_FORMAT,
+            quantile_us(puts, 0.5), quantile_us(puts, 0.99), torn);
   g_print("}\n");
   return failed > 0 ? 1 : 0;
 }
 
 static const Target *find_target(const char *text) {
-  const Target *all[] = {&target_file, &target_sqlite, &target_engine,
+  const Target *all[] = {
+      &target_file,  &target_sqlite, &target_engine,
 #ifdef HAVE_HIREDIS
-                         &target_redis,
+      &target_redis,
 #endif
 #ifdef HAVE_CURL
-                         &target_etcd,
+      &target_etcd,
 #endif
   };
   for (guint i = 0; i < G_N_ELEMENTS(all); i++)
@@ -332,8 +351,8 @@ static gboolean connect_client(Client *client, const char *where) {
   memset(client->value, 'v', (gsize)options.size);
   client->buffer = g_malloc((gsize)options.size + 1);
   client->random = 88172645463325252u + client->number * 7919u;
-  return client->connection != NULL &&
-         (strcmp(client->operation, "pread") != 0 || client->target->open(client->connection, "k0"));
+  return client->connection != NULL && (strcmp(client->operation, "pread") != 0 ||
+                                        client->target->open(client->connection, "k0"));
 }
 
 int main(int argc, char **argv) {
@@ -345,7 +364,8 @@ int main(int argc, char **argv) {
     return 2;
   }
   const Target *target = argc == 3 ? find_target(argv[1]) : NULL;
-  if (target == NULL || !can(target, argv[2]) || options.clients < 1 || options.keys < 1 || options.size < 0) {
+  if (target == NULL || !can(target, argv[2]) || options.clients < 1 || options.keys < 1 ||
+      options.size < 0) {
     g_printerr("measure: no such store or operation; see measure --help\n");
     return 2;
   }

@@ -1,8 +1,8 @@
 /* measure.h - what can be measured of a store, whatever it is.
  *
- * A Target is one kind of store; a connection to it is used by one thread. Keys are short names without '/'.
- * Every function returns FALSE (or a negative number) when the store refused, with errno or a message
- * on standard error: a measurement with failures is thrown away by its caller.
+ * A Target is one kind of store; a connection to it is used by one thread. Keys are short names
+ * without '/'. Every function returns FALSE (or a negative number) when the store refused, with
+ * errno or a message on standard error: a measurement with failures is thrown away by its caller.
  */
 #pragma once
 
@@ -12,13 +12,16 @@ G_BEGIN_DECLS
 
 typedef struct {
   const char *name;
-  /* Once for the process, before any connect; NULL: nothing to do. `where` is what follows "name:" on the command line. */
+  /* Once for the process, before any connect; NULL: nothing to do. `where` is what follows "name:"
+   * on the command line. */
   gboolean (*start)(const char *where);
   void (*stop)(void);
   gpointer (*connect)(const char *where);
   void (*disconnect)(gpointer connection);
-  /* Replaces or creates; `durable`: on stable storage when it returns, where the store lets the client choose. */
-  gboolean (*put)(gpointer connection, const char *key, const char *value, gsize size, gboolean durable);
+  /* Replaces or creates; `durable`: on stable storage when it returns, where the store lets the
+   * client choose. */
+  gboolean (*put)(gpointer connection, const char *key, const char *value, gsize size,
+                  gboolean durable);
   /* The size of the value, which is in `buffer`; -1: no such key; -2: failed. */
   gssize (*get)(gpointer connection, const char *key, char *buffer, gsize space);
   gboolean (*remove)(gpointer connection, const char *key);
@@ -26,7 +29,8 @@ typedef struct {
   gboolean (*append)(gpointer connection, const char *key, const char *value, gsize size);
   gboolean (*stat)(gpointer connection, const char *key);
   gboolean (*rename)(gpointer connection, const char *key, const char *to);
-  gboolean (*link)(gpointer connection, const char *key, const char *to); /* `to` is another name of the same value */
+  /* `to` is another name of the same value */
+  gboolean (*link)(gpointer connection, const char *key, const char *to);
   /* Opens `key` for `read_open`, which reads all of it again. */
   gboolean (*open)(gpointer connection, const char *key);
   gssize (*read_open)(gpointer connection, char *buffer, gsize space);

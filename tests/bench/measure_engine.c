@@ -17,7 +17,9 @@ typedef struct {
   gboolean done;
 } Waiter;
 
-static void engine_stop(void) { qfs_engine_close(engine, 10000); }
+static void engine_stop(void) {
+  qfs_engine_close(engine, 10000);
+}
 
 static gpointer engine_connect(const char *where) {
   Waiter *waiter = g_new0(Waiter, 1);
@@ -89,7 +91,8 @@ static QfsRequest *new_request(Waiter *waiter, QfsRequestType type, const char *
   return request;
 }
 
-static gboolean engine_write(Waiter *waiter, const char *key, guint flags, const char *value, gsize size) {
+static gboolean engine_write(Waiter *waiter, const char *key, guint flags, const char *value,
+                             gsize size) {
   QfsRequest *request = new_request(waiter, QFS_REQUEST_WRITE, key);
   request->flags = flags | QFS_WRITE_CREATE;
   request->attr.mode = S_IFREG | 0644;
@@ -97,8 +100,10 @@ static gboolean engine_write(Waiter *waiter, const char *key, guint flags, const
   return end(call(waiter, request));
 }
 
-static gboolean engine_put(gpointer connection, const char *key, const char *value, gsize size, gboolean durable) {
-  return engine_write(connection, key, QFS_WRITE_REPLACE | (durable ? QFS_WRITE_DURABLE : 0), value, size);
+static gboolean engine_put(gpointer connection, const char *key, const char *value, gsize size,
+                           gboolean durable) {
+  return engine_write(connection, key, QFS_WRITE_REPLACE | (durable ? QFS_WRITE_DURABLE : 0), value,
+                      size);
 }
 
 static gboolean engine_append(gpointer connection, const char *key, const char *value, gsize size) {
@@ -113,7 +118,8 @@ static gssize engine_get(gpointer connection, const char *key, char *buffer, gsi
     return result;
   }
   const QfsRecord *record = found->record;
-  if (record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size) { /* all of it is in the answer */
+  /* all of it is in the answer */
+  if (record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size) {
     memcpy(buffer, g_bytes_get_data(record->tail, NULL), MIN(record->attr.size, space));
     gssize result = (gssize)record->attr.size;
     qfs_request_free(found);

@@ -1,4 +1,5 @@
-/* measure_etcd.c - an etcd cluster, through the HTTP gateway of one member, over one connection kept open. */
+/* measure_etcd.c - an etcd cluster, through the HTTP gateway of one member, over one connection
+ * kept open. */
 #include "measure.h"
 
 #include <curl/curl.h>
@@ -12,9 +13,13 @@ typedef struct {
   guint port;
 } Etcd;
 
-static gboolean etcd_start(const char *where) { return curl_global_init(CURL_GLOBAL_DEFAULT) == 0; }
+static gboolean etcd_start(const char *where) {
+  return curl_global_init(CURL_GLOBAL_DEFAULT) == 0;
+}
 
-static void etcd_stop(void) { curl_global_cleanup(); }
+static void etcd_stop(void) {
+  curl_global_cleanup();
+}
 
 static size_t receive(char *data, size_t size, size_t n, void *answer) {
   g_string_append_len(answer, data, (gssize)(size * n));
@@ -26,7 +31,8 @@ static gpointer etcd_connect(const char *where) {
   etcd->curl = curl_easy_init();
   etcd->answer = g_string_new(NULL);
   etcd->port = (guint)atoi(where);
-  etcd->headers = curl_slist_append(curl_slist_append(NULL, "Content-Type: application/json"), "Expect:");
+  etcd->headers =
+      curl_slist_append(curl_slist_append(NULL, "Content-Type: application/json"), "Expect:");
   curl_easy_setopt(etcd->curl, CURLOPT_HTTPHEADER, etcd->headers);
   curl_easy_setopt(etcd->curl, CURLOPT_WRITEFUNCTION, receive);
   curl_easy_setopt(etcd->curl, CURLOPT_WRITEDATA, etcd->answer);
@@ -57,9 +63,12 @@ static gboolean post(Etcd *etcd, const char *path, const char *body) {
   return status == 200;
 }
 
-static char *base64(const char *text, gsize size) { return g_base64_encode((const guchar *)text, size); }
+static char *base64(const char *text, gsize size) {
+  return g_base64_encode((const guchar *)text, size);
+}
 
-static gboolean etcd_put(gpointer connection, const char *key, const char *value, gsize size, gboolean durable) {
+static gboolean etcd_put(gpointer connection, const char *key, const char *value, gsize size,
+                         gboolean durable) {
   g_autofree char *key64 = base64(key, strlen(key)), *value64 = base64(value, size);
   g_autofree char *body = g_strdup_printf("{\"key\":\"%s\",\"value\":\"%s\"}", key64, value64);
   return post(connection, "put", body);

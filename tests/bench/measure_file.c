@@ -1,4 +1,5 @@
-/* measure_file.c - keys as files of a directory, by the calls that a shell makes: any filesystem. */
+/* measure_file.c - keys as files of a directory, by the calls that a shell makes: any
+ * filesystem. */
 #include "measure.h"
 
 #include <errno.h>
@@ -40,7 +41,8 @@ static gboolean write_all(int fd, const char *value, gsize size) {
   return TRUE;
 }
 
-static gboolean write_file(Files *files, const char *key, int flags, const char *value, gsize size, gboolean durable) {
+static gboolean write_file(Files *files, const char *key, int flags, const char *value, gsize size,
+                           gboolean durable) {
   int fd = openat(files->directory, key, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644);
   if (fd < 0)
     return FALSE;
@@ -48,7 +50,8 @@ static gboolean write_file(Files *files, const char *key, int flags, const char 
   return close(fd) == 0 && good;
 }
 
-static gboolean files_put(gpointer connection, const char *key, const char *value, gsize size, gboolean durable) {
+static gboolean files_put(gpointer connection, const char *key, const char *value, gsize size,
+                          gboolean durable) {
   return write_file(connection, key, O_TRUNC, value, size, durable);
 }
 

@@ -1,4 +1,5 @@
-/* measure_redis.c - a Redis server on loopback. Whether a put is durable is the server's setting. */
+/* measure_redis.c - a Redis server on loopback. Whether a put is durable is the server's
+ * setting. */
 #include "measure.h"
 
 #include <hiredis/hiredis.h>
@@ -13,7 +14,9 @@ static gpointer redis_connect(const char *where) {
   return redis;
 }
 
-static void redis_disconnect(gpointer connection) { redisFree(connection); }
+static void redis_disconnect(gpointer connection) {
+  redisFree(connection);
+}
 
 static gboolean end(redisReply *reply) {
   gboolean good = reply != NULL && reply->type != REDIS_REPLY_ERROR;
@@ -21,7 +24,8 @@ static gboolean end(redisReply *reply) {
   return good;
 }
 
-static gboolean redis_put(gpointer connection, const char *key, const char *value, gsize size, gboolean durable) {
+static gboolean redis_put(gpointer connection, const char *key, const char *value, gsize size,
+                          gboolean durable) {
   return end(redisCommand(connection, "SET %s %b", key, value, size));
 }
 
@@ -29,7 +33,9 @@ static gboolean redis_append(gpointer connection, const char *key, const char *v
   return end(redisCommand(connection, "APPEND %s %b", key, value, size));
 }
 
-static gboolean redis_remove(gpointer connection, const char *key) { return end(redisCommand(connection, "DEL %s", key)); }
+static gboolean redis_remove(gpointer connection, const char *key) {
+  return end(redisCommand(connection, "DEL %s", key));
+}
 
 static gssize redis_get(gpointer connection, const char *key, char *buffer, gsize space) {
   redisReply *reply = redisCommand(connection, "GET %s", key);

@@ -1,6 +1,6 @@
 /* measure_sqlite.c - one table of one SQLite file, in WAL mode: what a replica costs at the least.
- * synchronous=NORMAL, and FULL for a durable put; one transaction a put. With a rowid the table would read values of 1 KiB
- * in 0.8 of the time, and write them in 1.15. */
+ * synchronous=NORMAL, and FULL for a durable put; one transaction a put. With a rowid the table
+ * would read values of 1 KiB in 0.8 of the time, and write them in 1.15. */
 #include "measure.h"
 
 #include <sqlite3.h>
@@ -32,7 +32,8 @@ static gpointer sqlite_connect(const char *where) {
   s->put = prepare(s->db, "insert or replace into kv values(?1, ?2)");
   s->get = prepare(s->db, "select value from kv where key = ?1");
   s->remove = prepare(s->db, "delete from kv where key = ?1");
-  s->append = prepare(s->db, "insert into kv values(?1, ?2) on conflict(key) do update set value = value || ?2");
+  s->append = prepare(
+      s->db, "insert into kv values(?1, ?2) on conflict(key) do update set value = value || ?2");
   return s;
 }
 
@@ -55,10 +56,12 @@ static gboolean run(sqlite3_stmt *statement, const char *key, const char *value,
   return good;
 }
 
-static gboolean sqlite_put(gpointer connection, const char *key, const char *value, gsize size, gboolean durable) {
+static gboolean sqlite_put(gpointer connection, const char *key, const char *value, gsize size,
+                           gboolean durable) {
   Sqlite *s = connection;
   if (durable != s->full) {
-    sqlite3_exec(s->db, durable ? "pragma synchronous=full" : "pragma synchronous=normal", NULL, NULL, NULL);
+    sqlite3_exec(s->db, durable ? "pragma synchronous=full" : "pragma synchronous=normal", NULL,
+                 NULL, NULL);
     s->full = durable;
   }
   return run(s->put, key, value, size);

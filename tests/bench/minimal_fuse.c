@@ -1,10 +1,11 @@
-/* minimal_fuse.c - the least that a FUSE filesystem can do, on libfuse's own loop: the bound that others are compared with.
+/* minimal_fuse.c - the least that a FUSE filesystem can do, on libfuse's own loop: the bound that
+ * others are compared with.
  *
  *   minimal_fuse MOUNTPOINT [FUSE OPTIONS]
  *
- * One directory of files in memory. A get of a known file is one request (OPEN; pages, attributes and names stay with
- * the kernel, there is no FLUSH, and RELEASE is not waited for); a put is OPEN or CREATE and WRITE. Nothing is
- * stored, replicated or checked, nothing is ever forgotten.
+ * One directory of files in memory. A get of a known file is one request (OPEN; pages, attributes
+ * and names stay with the kernel, there is no FLUSH, and RELEASE is not waited for); a put is OPEN
+ * or CREATE and WRITE. Nothing is stored, replicated or checked, nothing is ever forgotten.
  */
 #define FUSE_USE_VERSION 314
 #include <errno.h>
@@ -33,12 +34,15 @@ static void fill_stat(const File *file, struct stat *st) {
 }
 
 static struct fuse_entry_param entry_of(const File *file) {
-  struct fuse_entry_param entry = {.ino = file->ino, .attr_timeout = FOREVER, .entry_timeout = FOREVER};
+  struct fuse_entry_param entry = {
+      .ino = file->ino, .attr_timeout = FOREVER, .entry_timeout = FOREVER};
   fill_stat(file, &entry.attr);
   return entry;
 }
 
-static File *file_of(fuse_ino_t ino) { return g_hash_table_lookup(by_ino, GSIZE_TO_POINTER(ino)); }
+static File *file_of(fuse_ino_t ino) {
+  return g_hash_table_lookup(by_ino, GSIZE_TO_POINTER(ino));
+}
 
 static void minimal_init(void *data, struct fuse_conn_info *conn) {
   conn->want |= conn->capable & FUSE_CAP_ATOMIC_O_TRUNC;
@@ -100,7 +104,8 @@ static void minimal_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *
   fuse_reply_open(req, fi);
 }
 
-static void minimal_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *fi) {
+static void minimal_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                         struct fuse_file_info *fi) {
   g_mutex_lock(&lock);
   const File *file = file_of(ino);
   gsize start = MIN((gsize)offset, file->data->len);
@@ -108,8 +113,8 @@ static void minimal_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offs
   g_mutex_unlock(&lock);
 }
 
-static void minimal_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset,
-                          struct fuse_file_info *fi) {
+static void minimal_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size,
+                          off_t offset, struct fuse_file_info *fi) {
   g_mutex_lock(&lock);
   File *file = file_of(ino);
   gsize at = fi->flags & O_APPEND ? file->data->len : (gsize)offset;
@@ -151,11 +156,13 @@ int main(int argc, char **argv) {
   by_name = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
   by_ino = g_hash_table_new(NULL, NULL);
   struct fuse_session *session = fuse_session_new(&args, &ops, sizeof ops, NULL);
-  if (session == NULL || fuse_set_signal_handlers(session) != 0 || fuse_session_mount(session, options.mountpoint) != 0)
+  if (session == NULL || fuse_set_signal_handlers(session) != 0 ||
+      fuse_session_mount(session, options.mountpoint) != 0)
     return 1;
   fuse_daemonize(options.foreground);
   struct fuse_loop_config *loop = fuse_loop_cfg_create();
-  int result = options.singlethread ? fuse_session_loop(session) : fuse_session_loop_mt(session, loop);
+  int result =
+      options.singlethread ? fuse_session_loop(session) : fuse_session_loop_mt(session, loop);
   fuse_loop_cfg_destroy(loop);
   fuse_session_unmount(session);
   fuse_remove_signal_handlers(session);

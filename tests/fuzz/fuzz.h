@@ -1,7 +1,9 @@
-/* fuzz.h - what the fuzzers share: each tries one kind of bytes that somebody else may have written.
+/* fuzz.h - what the fuzzers share: each tries one kind of bytes that somebody else may have
+ * written.
  *
- * A fuzzer is one file with LLVMFuzzerTestOneInput. Built by clang in a build of its own (tests/sanitize.sh) it is driven by
- * libFuzzer, which draws inputs that reach new code; in every other build by replay.c, which tries those of the corpus.
+ * A fuzzer is one file with LLVMFuzzerTestOneInput. Built by clang in a build of its own
+ * (tests/sanitize.sh) it is driven by libFuzzer, which draws inputs that reach new code; in every
+ * other build by replay.c, which tries those of the corpus.
  */
 #pragma once
 
@@ -29,7 +31,8 @@ static inline void fuzz_drop(GBytes *bytes) {
 
 static inline char *fuzz_text(FuzzRest *rest, gsize len) {
   g_autoptr(GBytes) bytes = fuzz_bytes(rest, len);
-  return g_strndup(g_bytes_get_size(bytes) > 0 ? g_bytes_get_data(bytes, NULL) : "", g_bytes_get_size(bytes));
+  return g_strndup(g_bytes_get_size(bytes) > 0 ? g_bytes_get_data(bytes, NULL) : "",
+                   g_bytes_get_size(bytes));
 }
 
 static inline guint64 fuzz_number(FuzzRest *rest, gsize bytes) {
@@ -45,7 +48,8 @@ static inline guint64 fuzz_any(FuzzRest *rest) {
   return first < 250 ? first : first < 255 ? G_MAXUINT64 - (first - 250) : fuzz_number(rest, 8);
 }
 
-static inline GLogWriterOutput fuzz_forget(GLogLevelFlags level, const GLogField *fields, gsize n, gpointer data) {
+static inline GLogWriterOutput fuzz_forget(GLogLevelFlags level, const GLogField *fields, gsize n,
+                                           gpointer data) {
   return G_LOG_WRITER_HANDLED;
 }
 

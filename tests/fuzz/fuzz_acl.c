@@ -1,10 +1,13 @@
-/* fuzz_acl.c - lists of extended attributes and access control lists, as a replica or a user may give them. */
-#include "fs/util/acl.h"
+/* fuzz_acl.c - lists of extended attributes and access control lists, as a replica or a user may
+ * give them. */
 #include "fs/kernel/permits.h"
+#include "fs/util/acl.h"
 #include "fs/util/xattrs.h"
 #include "fuzz.h"
 
-static gboolean is_member(gid_t gid, gconstpointer user_data) { return gid % 2 == 0; }
+static gboolean is_member(gid_t gid, gconstpointer user_data) {
+  return gid % 2 == 0;
+}
 
 static void try_acl(const guint8 *value, gsize len, mode_t mode) {
   if (!qfs_acl_is_valid(value, len))
@@ -13,8 +16,10 @@ static void try_acl(const guint8 *value, gsize len, mode_t mode) {
   qfs_acl_to_mode(value, len, &by_list);
   g_assert_cmpuint(by_list & ~0777u, ==, mode & ~0777u);
   for (guint want = 0; want < 8; want++) /* who may do two things may do each of them */
-    for (guint less = 0; less < want && qfs_acl_allows(value, len, 1000, 1000, want, is_member, NULL); less++)
-      g_assert_true((less & want) != less || qfs_acl_allows(value, len, 1000, 1000, less, is_member, NULL));
+    for (guint less = 0;
+         less < want && qfs_acl_allows(value, len, 1000, 1000, want, is_member, NULL); less++)
+      g_assert_true((less & want) != less ||
+                    qfs_acl_allows(value, len, 1000, 1000, less, is_member, NULL));
 }
 
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
@@ -38,7 +43,8 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
     if (qfs_xattrs_change(list, lists[i], bytes, value_len, QFS_XATTR_SET, &changed) != 0)
       continue;
     found = qfs_xattrs_find(changed, lists[i], &found_len);
-    g_assert_true(found != NULL && found_len == value_len && (value_len == 0 || memcmp(found, bytes, value_len) == 0));
+    g_assert_true(found != NULL && found_len == value_len &&
+                  (value_len == 0 || memcmp(found, bytes, value_len) == 0));
     mode_t made = mode;
     fuzz_drop(qfs_acl_chmod(changed, mode));
     fuzz_drop(qfs_acl_inherit(changed, mode & 0777, &made));

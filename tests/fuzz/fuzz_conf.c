@@ -1,5 +1,5 @@
-/* fuzz_conf.c - store.conf and the options of the last mount, which may come with a disk or a backup. What was read is written and
- * read again. */
+/* fuzz_conf.c - store.conf and the options of the last mount, which may come with a disk or a
+ * backup. What was read is written and read again. */
 #include "cluster/replicas/runtime/store_conf.h"
 #include "fs/mount/options.h"
 #include "fuzz.h"
@@ -9,11 +9,14 @@
 
 static char *dir;
 
-static void remove_dir(void) { remove_tree(dir); }
+static void remove_dir(void) {
+  remove_tree(dir);
+}
 
 static void try_options(const char *text) {
   g_autoptr(QfsOptions) options = qfs_options_new(), again = qfs_options_new();
-  if (!qfs_options_add(options, text, NULL) || !qfs_options_finish(options, NULL) || !qfs_options_settle(options, NULL))
+  if (!qfs_options_add(options, text, NULL) || !qfs_options_finish(options, NULL) ||
+      !qfs_options_settle(options, NULL))
     return;
   g_autofree char *others = qfs_options_others(options), *fuse = qfs_options_fuse_string(options);
   g_assert_true(qfs_options_add(again, others, NULL) && qfs_options_finish(again, NULL));
@@ -26,11 +29,13 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
     dir = g_dir_make_tmp("qfs-fuzz-XXXXXX", NULL);
     atexit(remove_dir);
   }
-  g_autofree char *path = g_build_filename(dir, "store.conf", NULL), *text = g_strndup((const char *)data, size);
+  g_autofree char *path = g_build_filename(dir, "store.conf", NULL),
+                  *text = g_strndup((const char *)data, size);
   try_options(text);
   QfsStoreConf conf = {0}, again = {0};
   gboolean found = FALSE;
-  g_assert_true(g_file_set_contents_full(path, (const char *)data, (gssize)size, G_FILE_SET_CONTENTS_NONE, 0600, NULL));
+  g_assert_true(g_file_set_contents_full(path, (const char *)data, (gssize)size,
+                                         G_FILE_SET_CONTENTS_NONE, 0600, NULL));
   if (!qfs_store_conf_read(dir, &conf, &found, NULL) || !found)
     return 0;
   g_assert_cmpuint(conf.nodes, >=, 1);

@@ -1,17 +1,18 @@
-/* fuzz_replica.c - rows and redo logs in the files of a replica, as somebody who can write there may leave them: with sums that
- * are right. Whatever is read is put to use, as the store does.
+/* fuzz_replica.c - rows and redo logs in the files of a replica, as somebody who can write there
+ * may leave them: with sums that are right. Whatever is read is put to use, as the store does.
  *
- * An input is a row for one of the tables, column by column; or a record with any content; or an entry of the redo log.
+ * An input is a row for one of the tables, column by column; or a record with any content; or an
+ * entry of the redo log.
  */
 #include "cluster/value_layout.h"
 #include "fs/util/xattrs.h"
 #include "fuzz.h"
-#include "storage/record/checksum.h"
-#include "storage/sqlite/connection.h"
-#include "storage/log/write_buffer.h"
-#include "storage/sqlite/row.h"
 #include "storage/log/redo.h"
+#include "storage/log/write_buffer.h"
+#include "storage/record/checksum.h"
 #include "storage/record/spans.h"
+#include "storage/sqlite/connection.h"
+#include "storage/sqlite/row.h"
 #include "tests/unit/remove_tree.h"
 
 #include <stdlib.h>
@@ -95,7 +96,8 @@ static void read_all(QfsReplica *replica) {
   if (ops->intent_list(replica, intents, NULL))
     for (guint i = 0; i < intents->len; i++) {
       g_autoptr(GPtrArray) of_intent = NULL;
-      if (ops->intent_get(replica, g_array_index(intents, guint64, i), &of_intent, NULL) && of_intent != NULL)
+      if (ops->intent_get(replica, g_array_index(intents, guint64, i), &of_intent, NULL) &&
+          of_intent != NULL)
         use_records(of_intent);
     }
   if (ops->meta_load(replica, &meta, NULL) && meta.has_view) {
@@ -130,9 +132,11 @@ static QfsRecord *draw_record(FuzzRest *rest) {
 
 /* A row as SQLite takes it: any type in any column. */
 static void put_row(FuzzRest *rest) {
-  static const char *const tables_of[] = {"record", "chunk", "intent", "meta", "view_node", "view_unsettled"};
-  static const char *const names[] = {"view_nodes", "view_replicas", "view_epoch", "checksum", "generation", "mark",
-                                      "view_passed", "view_store", "node", "count_records"};
+  static const char *const tables_of[] = {"record", "chunk",     "intent",
+                                          "meta",   "view_node", "view_unsettled"};
+  static const char *const names[] = {"view_nodes", "view_replicas", "view_epoch",  "checksum",
+                                      "generation", "mark",          "view_passed", "view_store",
+                                      "node",       "count_records"};
   const char *table = tables_of[fuzz_number(rest, 1) % G_N_ELEMENTS(tables_of)];
   g_autofree char *count = g_strdup_printf("SELECT count(*) FROM pragma_table_info('%s')", table);
   gint64 columns;
@@ -143,20 +147,25 @@ static void put_row(FuzzRest *rest) {
     g_string_append_printf(sql, ", ?%d", i);
   g_string_append_c(sql, ')');
   sqlite3_stmt *statement = NULL;
-  g_assert_cmpint(sqlite3_prepare_v2(((QfsConnection *)tables)->db, sql->str, -1, &statement, NULL), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_prepare_v2(((QfsConnection *)tables)->db, sql->str, -1, &statement, NULL),
+                  ==, SQLITE_OK);
   for (int i = 1; i <= columns; i++) {
     const guint64 type = fuzz_number(rest, 1) % 5;
-    g_autoptr(GBytes) bytes = type == 1 || type == 2 ? fuzz_bytes(rest, fuzz_number(rest, 1)) : NULL;
+    g_autoptr(GBytes) bytes =
+        type == 1 || type == 2 ? fuzz_bytes(rest, fuzz_number(rest, 1)) : NULL;
     if (type == 0)
       sqlite3_bind_int64(statement, i, (sqlite3_int64)fuzz_any(rest));
     else if (type == 1)
-      sqlite3_bind_blob(statement, i, g_bytes_get_data(bytes, NULL), (int)g_bytes_get_size(bytes), SQLITE_TRANSIENT);
+      sqlite3_bind_blob(statement, i, g_bytes_get_data(bytes, NULL), (int)g_bytes_get_size(bytes),
+                        SQLITE_TRANSIENT);
     else if (type == 2)
-      sqlite3_bind_text(statement, i, g_bytes_get_data(bytes, NULL), (int)g_bytes_get_size(bytes), SQLITE_TRANSIENT);
+      sqlite3_bind_text(statement, i, g_bytes_get_data(bytes, NULL), (int)g_bytes_get_size(bytes),
+                        SQLITE_TRANSIENT);
     else if (type == 3)
       sqlite3_bind_double(statement, i, (double)fuzz_any(rest) / 3);
     else if (i == 1)
-      sqlite3_bind_text(statement, i, names[fuzz_number(rest, 1) % G_N_ELEMENTS(names)], -1, SQLITE_STATIC);
+      sqlite3_bind_text(statement, i, names[fuzz_number(rest, 1) % G_N_ELEMENTS(names)], -1,
+                        SQLITE_STATIC);
   }
   sqlite3_step(statement);
   sqlite3_finalize(statement);
@@ -164,7 +173,8 @@ static void put_row(FuzzRest *rest) {
 
 /* With sums that are right. */
 static void put_record(const QfsRecord *record) {
-  sqlite3_stmt *statement = qfs_connection_statement((QfsConnection *)tables, QFS_SQL_RECORD_PUT, NULL);
+  sqlite3_stmt *statement =
+      qfs_connection_statement((QfsConnection *)tables, QFS_SQL_RECORD_PUT, NULL);
   qfs_row_bind(statement, 1, record);
   sqlite3_step(statement);
   sqlite3_reset(statement);
@@ -190,9 +200,11 @@ static void try_log(FuzzRest *rest) {
   g_autofree guint8 *entry = g_malloc(whole);
   if (len > 0)
     memcpy(entry + 12, rest->at, len);
-  qfs_put_u64(qfs_put_u32(entry, (guint32)len), XXH3_64bits_withSeed(entry + 12, len, 7 ^ (guint64)whole));
+  qfs_put_u64(qfs_put_u32(entry, (guint32)len),
+              XXH3_64bits_withSeed(entry + 12, len, 7 ^ (guint64)whole));
   g_autofree char *path = g_build_filename(dir, "replica.db-redo", NULL);
-  g_assert_true(g_file_set_contents_full(path, (const char *)entry, (gssize)whole, G_FILE_SET_CONTENTS_NONE, 0600, NULL));
+  g_assert_true(g_file_set_contents_full(path, (const char *)entry, (gssize)whole,
+                                         G_FILE_SET_CONTENTS_NONE, 0600, NULL));
   g_autoptr(QfsRedo) redo = qfs_redo_new(dir);
   g_autoptr(QfsBlocks) blocks = qfs_blocks_new(dir);
   g_autoptr(QfsChanges) changes = qfs_changes_new();

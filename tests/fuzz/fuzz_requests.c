@@ -1,5 +1,5 @@
-/* fuzz_requests.c - what any user may write to the files below .quorumfs: requests to `rpc`, commands, injected faults; and any
- * name there. */
+/* fuzz_requests.c - what any user may write to the files below .quorumfs: requests to `rpc`,
+ * commands, injected faults; and any name there. */
 #include "fs/control/control.h"
 #include "fuzz.h"
 #include "tests/lib/engine_memory.h"
@@ -9,11 +9,17 @@
 
 static QfsLinks links;
 
-static void read_links(QfsEngine *engine, QfsLinks *out) { *out = links; }
+static void read_links(QfsEngine *engine, QfsLinks *out) {
+  *out = links;
+}
 
-static void edit_links(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data) { edit(&links, user_data); }
+static void edit_links(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data) {
+  edit(&links, user_data);
+}
 
-static void on_written(int error, gsize written, gpointer calls) { ++*(guint *)calls; }
+static void on_written(int error, gsize written, gpointer calls) {
+  ++*(guint *)calls;
+}
 
 static void on_read(int error, GBytes *data, gpointer calls) {
   ++*(guint *)calls;
@@ -31,7 +37,8 @@ static void use(QfsControlFile *file, FuzzRest *rest) {
 }
 
 int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
-  static const char *const paths[] = {"rpc", "partition", "nodes/1/delay", "nodes/2/drop", "nodes/1/state", "gc", "scrub"};
+  static const char *const paths[] = {"rpc",           "partition", "nodes/1/delay", "nodes/2/drop",
+                                      "nodes/1/state", "gc",        "scrub"};
   FuzzRest rest = {data, data + size};
   const guint64 choice = fuzz_number(&rest, 1);
   fuzz_silence();
@@ -46,12 +53,14 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   qfs_links_init(&links, 5);
   QfsControl *control = qfs_control_new(engine, "/m", NULL, NULL);
   const QfsCaller caller = {.uid = (choice & 128) != 0 ? 0 : geteuid() + 1};
-  g_autofree char *path =
-      choice % 8 < G_N_ELEMENTS(paths) ? g_strdup(paths[choice % 8]) : fuzz_text(&rest, fuzz_number(&rest, 1));
+  g_autofree char *path = choice % 8 < G_N_ELEMENTS(paths)
+                              ? g_strdup(paths[choice % 8])
+                              : fuzz_text(&rest, fuzz_number(&rest, 1));
   int error = 0;
   qfs_control_size(control, path);
   g_strfreev(qfs_control_list(control, path));
-  QfsControlFile *file = qfs_control_open(control, path, (choice & 64) != 0 ? O_RDONLY : O_RDWR, &caller, &error);
+  QfsControlFile *file =
+      qfs_control_open(control, path, (choice & 64) != 0 ? O_RDONLY : O_RDWR, &caller, &error);
   g_assert_true((file != NULL) == (error == 0));
   if (file != NULL)
     use(file, &rest);

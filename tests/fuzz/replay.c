@@ -1,4 +1,5 @@
-/* replay.c - tries a fuzzer's inputs once more, without libFuzzer: `fuzz_NAME FILE|DIRECTORY...`. */
+/* replay.c - tries a fuzzer's inputs once more, without libFuzzer: `fuzz_NAME
+ * FILE|DIRECTORY...`. */
 #include "fuzz.h"
 
 #include <stdio.h>

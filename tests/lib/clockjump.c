@@ -1,7 +1,8 @@
-/* clockjump.c - LD_PRELOAD: a wall clock that is wrong by as many seconds as the file $QFS_CLOCK says, at any moment.
+/* clockjump.c - LD_PRELOAD: a wall clock that is wrong by as many seconds as the file $QFS_CLOCK
+ * says, at any moment.
  *
- * The file holds a number in text; whoever changes it replaces the file's 32 bytes in one write(2). Other clocks
- * are left alone. Safe for any threads.
+ * The file holds a number in text; whoever changes it replaces the file's 32 bytes in one write(2).
+ * Other clocks are left alone. Safe for any threads.
  */
 #include <dlfcn.h>
 #include <fcntl.h>

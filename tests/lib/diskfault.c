@@ -1,8 +1,9 @@
 /* diskfault.c - LD_PRELOAD: a disk whose calls fail while the file $QFS_FAULTS says so.
  *
- * The file holds "CALLS ERRNO PREFIX\n", padded to LENGTH bytes, which whoever changes it replaces in one write(2):
- * calls of the kinds in CALLS (w: write, truncate, allocate, remove and rename; s: sync; r: read; o: open) on files whose
- * path begins with PREFIX fail with ERRNO. CALLS of "-": none. What is mapped is not touched. Safe for any threads.
+ * The file holds "CALLS ERRNO PREFIX\n", padded to LENGTH bytes, which whoever changes it replaces
+ * in one write(2): calls of the kinds in CALLS (w: write, truncate, allocate, remove and rename; s:
+ * sync; r: read; o: open) on files whose path begins with PREFIX fail with ERRNO. CALLS of "-":
+ * none. What is mapped is not touched. Safe for any threads.
  */
 #undef _FILE_OFFSET_BITS /* both names of each call are defined here; 64-bit systems only */
 #include <dlfcn.h>
@@ -20,9 +21,9 @@
 
 static const char *rule;
 
-#define REAL(name, result, ...)                                                                              \
-  static result (*real_##name)(__VA_ARGS__);                                                                 \
-  if (real_##name == NULL && (*(void **)&real_##name = dlsym(RTLD_NEXT, #name)) == NULL)                     \
+#define REAL(name, result, ...)                                                                    \
+  static result (*real_##name)(__VA_ARGS__);                                                       \
+  if (real_##name == NULL && (*(void **)&real_##name = dlsym(RTLD_NEXT, #name)) == NULL)           \
   abort()
 
 __attribute__((constructor)) static void begin(void) {

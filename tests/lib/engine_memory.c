@@ -12,9 +12,9 @@ typedef struct {
   guint fail_count;      /* lock */
   guint delay_us;        /* lock */
   GCond changed;         /* the delay, or what is held */
-  guint waiting; /* lock: changes that are not answered yet */
-  gboolean holds_reads; /* lock */
-  GQueue held;          /* lock: of QfsRequest */
+  guint waiting;         /* lock: changes that are not answered yet */
+  gboolean holds_reads;  /* lock */
+  GQueue held;           /* lock: of QfsRequest */
   GAsyncQueue *queue;
   GThread *thread;
 } Memory;

@@ -1,5 +1,6 @@
-/* glib_locks.c - tells ThreadSanitizer what GLib orders. GLib is built without it, and uses futexes and reference counts of its
- * own, so that whatever they guard would seem to race. Part of every program in a build with b_sanitize=thread.
+/* glib_locks.c - tells ThreadSanitizer what GLib orders. GLib is built without it, and uses futexes
+ * and reference counts of its own, so that whatever they guard would seem to race. Part of every
+ * program in a build with b_sanitize=thread.
  */
 #include <dlfcn.h>
 #include <glib.h>
@@ -10,15 +11,15 @@ void __tsan_release(void *address);
 /* GLib's own `name`. */
 #define REAL(name) ((__typeof__(&(name)))dlsym(RTLD_NEXT, #name))
 
-#define LOCKS(name, type)                                                                                              \
-  void(name)(type *lock) {                                                                                             \
-    REAL(name)(lock);                                                                                                  \
-    __tsan_acquire(lock);                                                                                              \
+#define LOCKS(name, type)                                                                          \
+  void(name)(type * lock) {                                                                        \
+    REAL(name)(lock);                                                                              \
+    __tsan_acquire(lock);                                                                          \
   }
-#define UNLOCKS(name, type)                                                                                            \
-  void(name)(type *lock) {                                                                                             \
-    __tsan_release(lock);                                                                                              \
-    REAL(name)(lock);                                                                                                  \
+#define UNLOCKS(name, type)                                                                        \
+  void(name)(type * lock) {                                                                        \
+    __tsan_release(lock);                                                                          \
+    REAL(name)(lock);                                                                              \
   }
 
 LOCKS(g_mutex_lock, GMutex)
@@ -60,13 +61,13 @@ gpointer(g_async_queue_pop)(GAsyncQueue *queue) {
 }
 
 /* Who gives back the last reference comes after all who gave back theirs. */
-#define UNREFS(name, type)                                                                                             \
-  void(name)(type *object) {                                                                                           \
-    if (object != NULL) {                                                                                              \
-      __tsan_release(object);                                                                                          \
-      __tsan_acquire(object);                                                                                          \
-    }                                                                                                                  \
-    REAL(name)(object);                                                                                                \
+#define UNREFS(name, type)                                                                         \
+  void(name)(type * object) {                                                                      \
+    if (object != NULL) {                                                                          \
+      __tsan_release(object);                                                                      \
+      __tsan_acquire(object);                                                                      \
+    }                                                                                              \
+    REAL(name)(object);                                                                            \
   }
 
 UNREFS(g_bytes_unref, GBytes)
@@ -80,7 +81,8 @@ gboolean(g_atomic_ref_count_dec)(gatomicrefcount *count) {
   return REAL(g_atomic_ref_count_dec)(count);
 }
 
-/* Who finds the value there reads it atomically; its partner is in GLib, and is done once more here. */
+/* Who finds the value there reads it atomically; its partner is in GLib, and is done once more
+ * here. */
 void(g_once_init_leave)(volatile void *location, gsize result) {
   __tsan_release((void *)location);
   REAL(g_once_init_leave)(location, result);

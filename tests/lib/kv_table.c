@@ -34,7 +34,8 @@ static Object *object_use(KvTable *table, QfsObjectId id) {
   Object *object = object_find(table, id);
   if (object == NULL) {
     object = g_new0(Object, 1);
-    object->chunks = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_chunk_free);
+    object->chunks =
+        g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_chunk_free);
     g_hash_table_insert(table->objects, g_memdup2(&id.unique, sizeof id.unique), object);
   }
   return object;
@@ -92,20 +93,25 @@ static QfsStatus stage(KvTable *table, QfsRequest *request) {
 static QfsStatus read_bytes(const KvTable *table, QfsRequest *request) {
   const QfsRecord *record = request->record;
   const Object *object = object_find(table, record->object);
-  if (record->tail_offset > 0 && (object == NULL || object->write != qfs_record_newest_write(record)))
+  if (record->tail_offset > 0 &&
+      (object == NULL || object->write != qfs_record_newest_write(record)))
     return QFS_STALE;
   const guint64 offset = MIN(request->offset, record->attr.size);
   const guint64 length = MIN(request->length, record->attr.size - offset);
   g_autoptr(GPtrArray) chunks = g_ptr_array_new();
-  for (guint64 i = offset / QFS_CHUNK_SIZE; i * QFS_CHUNK_SIZE < MIN(offset + length, record->tail_offset); i++)
+  for (guint64 i = offset / QFS_CHUNK_SIZE;
+       i * QFS_CHUNK_SIZE < MIN(offset + length, record->tail_offset); i++)
     g_ptr_array_add(chunks, g_hash_table_lookup(object->chunks, &i));
-  request->data = qfs_value_join(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
+  request->data =
+      qfs_value_join(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
   return QFS_OK;
 }
 
 /* ---- records ---- */
 
-static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) { return qfs_key_order(a, b); }
+static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
+  return qfs_key_order(a, b);
+}
 
 KvTable *kv_table_new(void) {
   KvTable *table = g_new0(KvTable, 1);
@@ -123,11 +129,17 @@ void kv_table_free(KvTable *table) {
   g_free(table);
 }
 
-guint64 kv_table_number(KvTable *table) { return ++table->last_number; }
+guint64 kv_table_number(KvTable *table) {
+  return ++table->last_number;
+}
 
-GTree *kv_table_records(const KvTable *table) { return table->records; }
+GTree *kv_table_records(const KvTable *table) {
+  return table->records;
+}
 
-guint kv_table_objects(const KvTable *table) { return g_hash_table_size(table->objects); }
+guint kv_table_objects(const KvTable *table) {
+  return g_hash_table_size(table->objects);
+}
 
 static const QfsRecord *find_numbered(const KvTable *table, guint64 number) {
   const char *place = g_hash_table_lookup(table->places, &number);
@@ -140,7 +152,8 @@ static const QfsRecord *find_after(const KvTable *table, const char *key) {
   const char *name;
   gsize dir_len, its_dir_len;
   qfs_key_split(key, &dir_len, &name);
-  for (GTreeNode *node = g_tree_upper_bound(table->records, key); node != NULL; node = g_tree_node_next(node)) {
+  for (GTreeNode *node = g_tree_upper_bound(table->records, key); node != NULL;
+       node = g_tree_node_next(node)) {
     const QfsRecord *record = g_tree_node_value(node);
     qfs_key_split(record->key, &its_dir_len, &name);
     if (its_dir_len != dir_len || memcmp(record->key, key, dir_len) != 0)
@@ -155,7 +168,8 @@ static QfsStatus list(const KvTable *table, QfsRequest *request) {
   g_autofree char *start = qfs_key_join(request->key, request->after != NULL ? request->after : "");
   const QfsRecord *next = find_after(table, start);
   request->entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  for (; next != NULL && request->entries->len < request->limit; next = find_after(table, next->key)) {
+  for (; next != NULL && request->entries->len < request->limit;
+       next = find_after(table, next->key)) {
     QfsRecord *entry = qfs_record_copy(next);
     if (entry->kind == QFS_KIND_VALUE) {
       g_bytes_unref(entry->tail);
@@ -178,7 +192,8 @@ static void commit(KvTable *table, const QfsTxn *txn) {
       kv_table_discard(table, txn->writes[i].base->object);
     g_tree_replace(table->records, record->key, qfs_record_ref(record));
     if (qfs_record_exists(record) && !qfs_record_is_link(record))
-      g_hash_table_replace(table->places, g_memdup2(&record->number, sizeof record->number), g_strdup(record->key));
+      g_hash_table_replace(table->places, g_memdup2(&record->number, sizeof record->number),
+                           g_strdup(record->key));
   }
 }
 
@@ -212,7 +227,9 @@ static const QfsRecord *look(const KvTable *table, const Read *read) {
   if (read->question == FIRST_ENTRY)
     return find_after(table, read->key);
   const QfsRecord *record = find_numbered(table, read->number);
-  return read->question == DIRECTORY && record != NULL && record->kind != QFS_KIND_DIRECTORY ? NULL : record;
+  return read->question == DIRECTORY && record != NULL && record->kind != QFS_KIND_DIRECTORY
+             ? NULL
+             : record;
 }
 
 /* No more is compared than kv.h promises, so that a rule which holds too little goes wrong. */
@@ -273,7 +290,9 @@ static gboolean ask_number(QfsTxn *txn, guint64 *out) {
   return TRUE;
 }
 
-static gint64 ask_wall_ns(QfsTxn *txn) { return txn->request->now_ns; }
+static gint64 ask_wall_ns(QfsTxn *txn) {
+  return txn->request->now_ns;
+}
 
 static void name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint64 write = ++((KvCall *)txn)->table->last_write;
@@ -307,7 +326,9 @@ void kv_call_free(KvCall *call) {
   g_free(call);
 }
 
-const QfsTxn *kv_call_decision(const KvCall *call) { return &call->txn; }
+const QfsTxn *kv_call_decision(const KvCall *call) {
+  return &call->txn;
+}
 
 static KvStep take_step(KvCall *call) {
   qfs_txn_reset(&call->txn, call->request);
@@ -352,7 +373,8 @@ static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
   case QFS_REQUEST_READ:
     return read_bytes(table, request);
   case QFS_REQUEST_SEEK:
-    request->offset = MIN(request->flags & QFS_SEEK_HOLE ? G_MAXUINT64 : request->offset, request->record->attr.size);
+    request->offset = MIN(request->flags & QFS_SEEK_HOLE ? G_MAXUINT64 : request->offset,
+                          request->record->attr.size);
     return QFS_OK;
   case QFS_REQUEST_LIST:
     return list(table, request);
@@ -363,7 +385,8 @@ static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
   case QFS_REQUEST_NODE:
     return QFS_INVALID;
   case QFS_REQUEST_WRITE:
-    return request->flags & QFS_WRITE_STAGE ? stage(table, request) : transact(table, host, request);
+    return request->flags & QFS_WRITE_STAGE ? stage(table, request)
+                                            : transact(table, host, request);
   default:
     return transact(table, host, request);
   }

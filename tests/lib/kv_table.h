@@ -1,8 +1,8 @@
 /* kv_table.h - kv.h as a table in memory, which several hosts share.
  *
- * The table locks nothing, as etcd does not. A host reads one answer at a time. At the commit the table
- * compares all answers with its present state; after a conflict the rule runs again. The caller takes
- * each step, and so decides how hosts interleave and how long each is delayed.
+ * The table locks nothing, as etcd does not. A host reads one answer at a time. At the commit the
+ * table compares all answers with its present state; after a conflict the rule runs again. The
+ * caller takes each step, and so decides how hosts interleave and how long each is delayed.
  *
  * Threading: one thread at a time.
  */
@@ -53,7 +53,8 @@ void kv_table_pin(KvTable *table, QfsObjectId object);
 void kv_table_unpin(KvTable *table, QfsObjectId object);
 void kv_table_discard(KvTable *table, QfsObjectId object);
 
-/* For checks: key -> QfsRecord, with tombstones, borrowed; and how many objects have chunks kept. */
+/* For checks: key -> QfsRecord, with tombstones, borrowed; and how many objects have chunks
+ * kept. */
 GTree *kv_table_records(const KvTable *table);
 guint kv_table_objects(const KvTable *table);
 

@@ -1,17 +1,22 @@
-/* powerloss.c - LD_PRELOAD: a disk that keeps what was synced, beside the files as the processes see them.
+/* powerloss.c - LD_PRELOAD: a disk that keeps what was synced, beside the files as the processes
+ * see them.
  *
- *   QFS_LIVE=DIR    what the program works on. The files here are what the kernel's cache would show.
+ *   QFS_LIVE=DIR    what the program works on. The files here are what the kernel's cache would
+ *                   show.
  *   QFS_DISK=DIR    what would be left if the power failed now; tests/lib/powerloss.py makes it so:
  *                     tree/    the names below QFS_LIVE, as of the latest fsync of each directory
- *                     inode/N  the content of inode N, as of the latest fsync of it; names are links to it
- *   QFS_CUT=N       the program is killed at its N-th change of a file or sync, before or after that (by N's parity)
+ *                     inode/N  the content of inode N, as of the latest fsync of it; names are
+ *                              links to it
+ *   QFS_CUT=N       the program is killed at its N-th change of a file or sync, before or after
+ *                   that (by N's parity)
  *
- * A name is durable only when its directory was synced after it was made, content only when the file was
- * synced: POSIX promises no more. Whatever is mapped (SQLite's -shm) is not seen here, and never durable.
- * fsync does not touch the real disk. Everything on the file system of QFS_LIVE is followed, whatever its name.
+ * A name is durable only when its directory was synced after it was made, content only when the
+ * file was synced: POSIX promises no more. Whatever is mapped (SQLite's -shm) is not seen here, and
+ * never durable. fsync does not touch the real disk. Everything on the file system of QFS_LIVE is
+ * followed, whatever its name.
  *
- * Safe for any threads: one lock. No file of QFS_LIVE is ever opened here: closing it would drop the
- * process's locks of it.
+ * Safe for any threads: one lock. No file of QFS_LIVE is ever opened here: closing it would drop
+ * the process's locks of it.
  */
 #undef _FILE_OFFSET_BITS /* both names of each call are defined here; 64-bit systems only */
 #include <dirent.h>
@@ -53,17 +58,19 @@ static void die(const char *what) {
   abort();
 }
 
-#define REAL(name, result, ...)                                                                              \
-  static result (*real_##name)(__VA_ARGS__);                                                                 \
-  if (real_##name == NULL && (*(void **)&real_##name = dlsym(RTLD_NEXT, #name)) == NULL)                     \
+#define REAL(name, result, ...)                                                                    \
+  static result (*real_##name)(__VA_ARGS__);                                                       \
+  if (real_##name == NULL && (*(void **)&real_##name = dlsym(RTLD_NEXT, #name)) == NULL)           \
   die(#name)
 
 __attribute__((constructor)) static void begin(void) {
-  const char *live_name = getenv("QFS_LIVE"), *disk_name = getenv("QFS_DISK"), *cut = getenv("QFS_CUT");
+  const char *live_name = getenv("QFS_LIVE"), *disk_name = getenv("QFS_DISK"),
+             *cut = getenv("QFS_CUT");
   struct stat st;
   if (live_name == NULL || disk_name == NULL)
     return;
-  if (realpath(live_name, live) == NULL || realpath(disk_name, disk) == NULL || stat(live, &st) != 0)
+  if (realpath(live_name, live) == NULL || realpath(disk_name, disk) == NULL ||
+      stat(live, &st) != 0)
     die("QFS_LIVE or QFS_DISK");
   live_device = st.st_dev;
   cut_at = cut != NULL ? strtoul(cut, NULL, 10) : 0;
@@ -72,8 +79,8 @@ __attribute__((constructor)) static void begin(void) {
 
 static int is_ours(int fd, struct stat *st, mode_t type) {
   const int saved = errno;
-  const int ours = *live != '\0' && getpid() == owner && fstat(fd, st) == 0 && st->st_dev == live_device &&
-                   (st->st_mode & S_IFMT) == type;
+  const int ours = *live != '\0' && getpid() == owner && fstat(fd, st) == 0 &&
+                   st->st_dev == live_device && (st->st_mode & S_IFMT) == type;
   errno = saved;
   return ours;
 }
@@ -280,19 +287,19 @@ int fdatasync(int fd) {
 
 /* ---- changes of files ---- */
 
-#define CHANGE(fd, call, offset, len)                                                                        \
-  struct stat st;                                                                                            \
-  if (!is_ours(fd, &st, S_IFREG))                                                                            \
-    return call;                                                                                             \
-  pthread_mutex_lock(&lock);                                                                                 \
-  maybe_cut(0);                                                                                              \
-  const __typeof__(call) done = call;                                                                        \
-  const int saved = errno;                                                                                   \
-  if (done >= 0)                                                                                             \
-    note(st.st_ino, offset, len);                                                                            \
-  maybe_cut(1);                                                                                              \
-  pthread_mutex_unlock(&lock);                                                                               \
-  errno = saved;                                                                                             \
+#define CHANGE(fd, call, offset, len)                                                              \
+  struct stat st;                                                                                  \
+  if (!is_ours(fd, &st, S_IFREG))                                                                  \
+    return call;                                                                                   \
+  pthread_mutex_lock(&lock);                                                                       \
+  maybe_cut(0);                                                                                    \
+  const __typeof__(call) done = call;                                                              \
+  const int saved = errno;                                                                         \
+  if (done >= 0)                                                                                   \
+    note(st.st_ino, offset, len);                                                                  \
+  maybe_cut(1);                                                                                    \
+  pthread_mutex_unlock(&lock);                                                                     \
+  errno = saved;                                                                                   \
   return done
 
 ssize_t pwrite(int fd, const void *data, size_t len, off_t offset) {
@@ -314,8 +321,8 @@ ssize_t write(int fd, const void *data, size_t len) {
   CHANGE(fd, real_write(fd, data, len), first, (size_t)(last - first));
 }
 
-/* Sizes need no mark: a sync always takes the size over. What a file shrank to nothing and grew again is
- * not there: holes are marked. */
+/* Sizes need no mark: a sync always takes the size over. What a file shrank to nothing and grew
+ * again is not there: holes are marked. */
 int ftruncate(int fd, off_t size) {
   REAL(ftruncate, int, int, off_t);
   struct stat before;
@@ -356,18 +363,19 @@ ssize_t writev(int fd, const struct iovec *parts, int count) {
   return real_writev(fd, parts, count);
 }
 
-/* ---- names: the directories are compared when they are synced; only a cut may come before or after ---- */
+/* ---- names: the directories are compared when they are synced; only a cut may come before or
+ * after ---- */
 
-#define NAME_CHANGE(call)                                                                                    \
-  if (*live == '\0' || getpid() != owner)                                                                    \
-    return call;                                                                                             \
-  pthread_mutex_lock(&lock);                                                                                 \
-  maybe_cut(0);                                                                                              \
-  const int done = call;                                                                                     \
-  const int saved = errno;                                                                                   \
-  maybe_cut(1);                                                                                              \
-  pthread_mutex_unlock(&lock);                                                                               \
-  errno = saved;                                                                                             \
+#define NAME_CHANGE(call)                                                                          \
+  if (*live == '\0' || getpid() != owner)                                                          \
+    return call;                                                                                   \
+  pthread_mutex_lock(&lock);                                                                       \
+  maybe_cut(0);                                                                                    \
+  const int done = call;                                                                           \
+  const int saved = errno;                                                                         \
+  maybe_cut(1);                                                                                    \
+  pthread_mutex_unlock(&lock);                                                                     \
+  errno = saved;                                                                                   \
   return done
 
 int unlink(const char *path) {

@@ -1,8 +1,10 @@
-/* slowfuse.c - LD_PRELOAD: a daemon that is held up, now and then, between the kernel's requests and its answers to them.
+/* slowfuse.c - LD_PRELOAD: a daemon that is held up, now and then, between the kernel's requests
+ * and its answers to them.
  *
- * A machine that is busy, or shares its processors, stops any thread at any moment. What depends on how quickly a request follows
- * another, or an answer its request, shows itself in minutes this way instead of days. One in $QFS_SLOW_ONE_IN (16) reads and
- * writes of /dev/fuse takes up to $QFS_SLOW_US (1000) longer, before or after it; with $QFS_SLOW_ANSWER only answers of so many
+ * A machine that is busy, or shares its processors, stops any thread at any moment. What depends on
+ * how quickly a request follows another, or an answer its request, shows itself in minutes this way
+ * instead of days. One in $QFS_SLOW_ONE_IN (16) reads and writes of /dev/fuse takes up to
+ * $QFS_SLOW_US (1000) longer, before or after it; with $QFS_SLOW_ANSWER only answers of so many
  * bytes, as 32 for open(2). Safe for any threads.
  */
 #include <dlfcn.h>

@@ -1,7 +1,7 @@
-/* Mounts the in-memory engine in the foreground: fs_memory MOUNTPOINT [DELAY_US].
- * SIGUSR1 takes the quorum away, SIGUSR2 gives it back. After SIGHUP nobody knows of the next two WRITEs whether they took place.
- * SIGALRM ends the delay of changes, or begins it again. SIGURG holds up READs of long values, and tells when there is one, or
- * lets them go. SIGINT and SIGTERM end the mount. */
+/* Mounts the in-memory engine in the foreground: fs_memory MOUNTPOINT [DELAY_US]. SIGUSR1 takes the
+ * quorum away, SIGUSR2 gives it back. After SIGHUP nobody knows of the next two WRITEs whether they
+ * took place. SIGALRM ends the delay of changes, or begins it again. SIGURG holds up READs of long
+ * values, and tells when there is one, or lets them go. SIGINT and SIGTERM end the mount. */
 #include "fs/fs.h"
 #include "tests/lib/engine_memory.h"
 
@@ -108,7 +108,7 @@ int main(int argc, char **argv) {
   g_mutex_lock(&context.lock);
   QfsFs *fs = g_steal_pointer(&context.fs);
   g_mutex_unlock(&context.lock);
-  qfs_fs_free(fs); /* may wait for answers */
+  qfs_fs_free(fs);         /* may wait for answers */
   kill(getpid(), SIGTERM); /* ends the thread that waits for signals */
   g_thread_join(signals);
   qfs_engine_close(context.engine, 1000);

@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <sys/utsname.h>
 
-/* May a file be mapped MAP_SHARED that is read past the page cache? Before, mmap(2) fails with ENODEV. */
+/* May a file be mapped MAP_SHARED that is read past the page cache? Before, mmap(2) fails with
+ * ENODEV. */
 static inline gboolean linux_has_direct_maps(void) {
   struct utsname name;
   guint major = 0, minor = 0;

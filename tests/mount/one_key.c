@@ -2,12 +2,14 @@
  *
  *   one_key FILE SECONDS [WRITERS [READERS]]
  *
- * A value of 1 to 1,000,000 bytes is written by `>`: open with O_TRUNC, one write(2). Its bytes follow from who wrote
- * it, which one it is, and its length. A read is stale when a write that began after the read one had ended was over,
- * or was seen by somebody, before the read began. Values below 16 bytes come in 64 sorts of each writer and length:
- * there the latest of its sort is taken for the one that was read. Who pauses while he reads, as when the machine stands
- * still, may go on with another value (fs/doc/files.md, "What an open file shows"): a read that took as long is not judged. The last
- * line tells what happened, and what was wrong; the exit status is 1 if anything was.
+ * A value of 1 to 1,000,000 bytes is written by `>`: open with O_TRUNC, one write(2). Its bytes
+ * follow from who wrote it, which one it is, and its length. A read is stale when a write that
+ * began after the read one had ended was over, or was seen by somebody, before the read began.
+ * Values below 16 bytes come in 64 sorts of each writer and length: there the latest of its sort is
+ * taken for the one that was read. Who pauses while he reads, as when the machine stands still, may
+ * go on with another value (fs/doc/files.md, "What an open file shows"): a read that took as long
+ * is not judged. The last line tells what happened, and what was wrong; the exit status is 1 if
+ * anything was.
  */
 #include "tests/sim/random.h"
 
@@ -59,7 +61,8 @@ static void add(gint64 *at) {
 
 static void raise_to(gint64 *at, gint64 value) {
   gint64 now = get(at);
-  while (now < value && !__atomic_compare_exchange_n(at, &now, value, FALSE, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
+  while (now < value &&
+         !__atomic_compare_exchange_n(at, &now, value, FALSE, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
     ;
 }
 
@@ -161,14 +164,16 @@ static void judge(const guint8 *value, gsize len, gint64 not_before_us) {
   if (len == 0) {
     add(&shared->empty);
   } else if (!identify(value, len, &head)) {
-    fprintf(stderr, "mixed: %zu bytes, the first %02x %02x\n", len, value[0], len > 1 ? value[1] : 0);
+    fprintf(stderr, "mixed: %zu bytes, the first %02x %02x\n", len, value[0],
+            len > 1 ? value[1] : 0);
     add(&shared->mixed);
   } else {
     const Write *write_of = &shared->write[head.writer][head.number % RECENT];
     const gint64 start_us = get(&write_of->start_us), end_us = get(&write_of->end_us);
     const gboolean kept = get(&write_of->number) == head.number;
     if (!kept || (end_us != 0 && end_us < not_before_us)) {
-      fprintf(stderr, "stale by %" G_GINT64_FORMAT " us: %u bytes\n", kept ? not_before_us - end_us : -1, head.len);
+      fprintf(stderr, "stale by %" G_GINT64_FORMAT " us: %u bytes\n",
+              kept ? not_before_us - end_us : -1, head.len);
       add(&shared->stale);
     } else {
       raise_to(&shared->seen_start_us, start_us);
@@ -201,7 +206,8 @@ int main(int argc, char **argv) {
     return 2;
   }
   path = argv[1];
-  const guint writers = MIN(argc > 3 ? (guint)atoi(argv[3]) : 4, 4); /* a byte tells four of them, of 64 sorts */
+  /* a byte tells four of them, of 64 sorts */
+  const guint writers = MIN(argc > 3 ? (guint)atoi(argv[3]) : 4, 4);
   const guint readers = argc > 4 ? (guint)atoi(argv[4]) : 4;
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (shared == MAP_FAILED)
@@ -223,10 +229,12 @@ int main(int argc, char **argv) {
   set(&shared->stop, 1);
   while (wait(NULL) > 0)
     ;
-  const gint64 wrong = get(&shared->empty) + get(&shared->mixed) + get(&shared->stale) + get(&shared->failed);
-  printf("%" G_GINT64_FORMAT " writes, %" G_GINT64_FORMAT " reads: %" G_GINT64_FORMAT " empty, %" G_GINT64_FORMAT
-         " mixed, %" G_GINT64_FORMAT " stale, %" G_GINT64_FORMAT " failed, %" G_GINT64_FORMAT " not judged after a pause\n",
-         get(&shared->writes), get(&shared->reads), get(&shared->empty), get(&shared->mixed), get(&shared->stale),
-         get(&shared->failed), get(&shared->paused));
+  const gint64 wrong =
+      get(&shared->empty) + get(&shared->mixed) + get(&shared->stale) + get(&shared->failed);
+  printf("%" G_GINT64_FORMAT " writes, %" G_GINT64_FORMAT " reads: %" G_GINT64_FORMAT
+         " empty, %" G_GINT64_FORMAT " mixed, %" G_GINT64_FORMAT " stale, %" G_GINT64_FORMAT
+         " failed, %" G_GINT64_FORMAT " not judged after a pause\n",
+         get(&shared->writes), get(&shared->reads), get(&shared->empty), get(&shared->mixed),
+         get(&shared->stale), get(&shared->failed), get(&shared->paused));
   return wrong == 0 ? 0 : 1;
 }

@@ -1,4 +1,5 @@
-/* ask.h - requests that the scenario asks, one at a time, and waits for while the simulated time goes on. */
+/* ask.h - requests that the scenario asks, one at a time, and waits for while the simulated time
+ * goes on. */
 #pragma once
 
 #include "sim.h"

@@ -24,7 +24,8 @@ int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
   g_autoptr(GBytes) a_bytes = qfs_record_canonical(a);
   g_autoptr(GBytes) b_bytes = qfs_record_canonical(b);
   gsize a_len, b_len;
-  const guint8 *a_data = g_bytes_get_data(a_bytes, &a_len), *b_data = g_bytes_get_data(b_bytes, &b_len);
+  const guint8 *a_data = g_bytes_get_data(a_bytes, &a_len),
+               *b_data = g_bytes_get_data(b_bytes, &b_len);
   int order = memcmp(a_data, b_data, MIN(a_len, b_len));
   return order != 0 ? order : (a_len > b_len) - (a_len < b_len);
 }
@@ -49,7 +50,8 @@ static SimOp *remover_of(const SimKey *key, const QfsRecord *record) {
 }
 
 /* Extended attributes are those of the operation that created the key, or changed them last. */
-static void check_xattrs(Sim *sim, const SimOp *op, const SimKey *key, const SimOp *maker, const QfsRecord *record) {
+static void check_xattrs(Sim *sim, const SimOp *op, const SimKey *key, const SimOp *maker,
+                         const QfsRecord *record) {
   guint32 id = 0;
   if (record->kind == QFS_KIND_TOMBSTONE)
     return;
@@ -57,13 +59,14 @@ static void check_xattrs(Sim *sim, const SimOp *op, const SimKey *key, const Sim
   gconstpointer bytes = g_bytes_get_data(record->xattrs, &len);
   memcpy(&id, bytes, len == sizeof id ? len : 0);
   const SimOp *setter = sim_history_op(sim->history, id);
-  SIM_CHECK(sim, setter != NULL && sim_op_possible(setter), "%s saw %s with attributes of %s", sim_op_text(op),
-            key->name, sim_op_text(setter));
-  gboolean here = setter->key == key || (key->class == SIM_KEY_TOKEN && setter->key->class == SIM_KEY_TOKEN);
+  SIM_CHECK(sim, setter != NULL && sim_op_possible(setter), "%s saw %s with attributes of %s",
+            sim_op_text(op), key->name, sim_op_text(setter));
+  gboolean here =
+      setter->key == key || (key->class == SIM_KEY_TOKEN && setter->key->class == SIM_KEY_TOKEN);
   gboolean sets = setter->kind == SIM_OP_SETATTR || sim_op_creates(setter, setter->key);
   SIM_CHECK(sim, here && sets && (maker->kind != SIM_OP_SETATTR || setter == maker),
-            "%s saw %s, made by %s, with attributes of %s", sim_op_text(op), key->name, sim_op_text(maker),
-            sim_op_text(setter));
+            "%s saw %s, made by %s, with attributes of %s", sim_op_text(op), key->name,
+            sim_op_text(maker), sim_op_text(setter));
 }
 
 SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record) {
@@ -99,7 +102,8 @@ static void check_same_version(Sim *sim, const SimOp *op, const SimKey *key, Sim
   if (maker->record == NULL)
     return;
   /* Once collected, a tombstone may be made again at the same explicit timestamp. */
-  gboolean again = record->kind == QFS_KIND_TOMBSTONE && record->timestamp == maker->record->timestamp;
+  gboolean again =
+      record->kind == QFS_KIND_TOMBSTONE && record->timestamp == maker->record->timestamp;
   SIM_CHECK(sim, again || same_but_for_reading(record, maker->record),
             "%s saw %s@%" G_GUINT64_FORMAT " by %s, which made @%" G_GUINT64_FORMAT,
             sim_op_text(op), key->name, record->timestamp, sim_op_text(maker),
@@ -176,7 +180,8 @@ static gboolean holds(Sim *sim, guint node, const char *key, const QfsRecord *re
   return sim_record_order(held, record) >= 0;
 }
 
-/* Counts no further than W, and none of `except`. Looking costs: those first that are most likely to have it. */
+/* Counts no further than W, and none of `except`. Looking costs: those first that are most likely
+ * to have it. */
 static guint count_holders(Sim *sim, const char *key, const QfsRecord *record, Look look,
                            QfsNodeSet except) {
   QfsNodeSet likely = sim->coordinator != NULL ? qfs_coordinator_holders(sim->coordinator, key) : 0;
@@ -196,13 +201,13 @@ guint sim_write_quorum(const Sim *sim) {
 static void check_held_but(Sim *sim, const char *key, const QfsRecord *record, Look look,
                            const char *how, const char *when, QfsNodeSet except) {
   const SimKey *known = sim_history_find_key(sim->history, key);
-  if (record == NULL || sim->loss_accepted || (sim_is_purged(known, record) && known->acked != record))
+  if (record == NULL || sim->loss_accepted ||
+      (sim_is_purged(known, record) && known->acked != record))
     return;
   guint n = count_holders(sim, key, record, look, except);
   guint quorum = sim_write_quorum(sim);
-  SIM_CHECK(sim, n >= quorum,
-            "%s@%" G_GUINT64_FORMAT " is %s on %u replicas, not on %u: %s", key, record->timestamp,
-            how, n, quorum, when);
+  SIM_CHECK(sim, n >= quorum, "%s@%" G_GUINT64_FORMAT " is %s on %u replicas, not on %u: %s", key,
+            record->timestamp, how, n, quorum, when);
 }
 
 static void check_held(Sim *sim, const char *key, const QfsRecord *record, Look look,
@@ -282,8 +287,8 @@ static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
 static void check_precondition(Sim *sim, SimOp *op) {
   gboolean needs_absent = op->kind == SIM_OP_CREATE || op->kind == SIM_OP_MKDIR ||
                           (op->kind == SIM_OP_WRITE && op->exclusive);
-  gboolean needs_there = op->kind == SIM_OP_SETATTR || op->kind == SIM_OP_NOTE || op->kind == SIM_OP_TRUNCATE ||
-                         op->kind == SIM_OP_ZERO ||
+  gboolean needs_there = op->kind == SIM_OP_SETATTR || op->kind == SIM_OP_NOTE ||
+                         op->kind == SIM_OP_TRUNCATE || op->kind == SIM_OP_ZERO ||
                          op->kind == SIM_OP_RENAME || op->kind == SIM_OP_RMDIR;
   if (needs_absent)
     SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op),
@@ -303,10 +308,13 @@ static void check_precondition(Sim *sim, SimOp *op) {
 /* It keeps the version's timestamp and ctime, so who made the version does not change. */
 static void check_noted(Sim *sim, SimOp *op) {
   const QfsRecord *record = op->record;
-  SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0, "%s: of another key", sim_op_text(op));
-  SIM_CHECK(sim, record->attr.atime_ns >= SIM_OP_NS(op->id), "%s: its time is not there", sim_op_text(op));
+  SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0, "%s: of another key",
+            sim_op_text(op));
+  SIM_CHECK(sim, record->attr.atime_ns >= SIM_OP_NS(op->id), "%s: its time is not there",
+            sim_op_text(op));
   check_precondition(sim, op);
-  check_held_but(sim, op->key->name, record, sim_disk_record, "held", sim_op_text(op), incomplete_nodes(sim));
+  check_held_but(sim, op->key->name, record, sim_disk_record, "held", sim_op_text(op),
+                 incomplete_nodes(sim));
   sim_check_seen(sim, op, op->key, record, &op->floor);
   sim_history_acked(op->key, op, record);
 }
@@ -362,8 +370,8 @@ void sim_check_refused(Sim *sim, SimOp *op) {
                 sim_op_text(op));
     break;
   case QFS_NOT_FOUND:
-    /* The parent may be what is missing: below a directory that comes and goes, and where a loss of power took
-     * a directory that was not yet on stable storage but left what was put into it. */
+    /* The parent may be what is missing: below a directory that comes and goes, and where a loss of
+     * power took a directory that was not yet on stable storage but left what was put into it. */
     if (op->key->class != SIM_KEY_CHILD &&
         (sim->power_losses == 0 || strchr(op->key->name, '/') == NULL))
       SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op), "%s although the key was there",
@@ -405,8 +413,9 @@ static void check_stored(Sim *sim, const SimOp *op, GBytes *data) {
   for (gsize i = 0; i < len; i++)
     bytes += value[i] != 0;
   SIM_CHECK(sim, qfs_record_stored(op->record) >= bytes,
-            "%s: %" G_GUINT64_FORMAT " bytes are said to be stored, and %" G_GSIZE_FORMAT " are there", sim_op_text(op),
-            qfs_record_stored(op->record), bytes);
+            "%s: %" G_GUINT64_FORMAT " bytes are said to be stored, and %" G_GSIZE_FORMAT
+            " are there",
+            sim_op_text(op), qfs_record_stored(op->record), bytes);
 }
 
 void sim_check_get(Sim *sim, SimOp *op, gboolean found, GBytes *data) {
@@ -437,11 +446,13 @@ static gboolean is_in_sync(const Sim *sim, guint node) {
 static gboolean is_evicted(const Sim *sim, guint node) {
   if (sim->disk[node].given_up)
     return TRUE;
-  return sim->coordinator != NULL && qfs_coordinator_node_state(sim->coordinator, node) == QFS_NODE_STATE_EVICTED;
+  return sim->coordinator != NULL &&
+         qfs_coordinator_node_state(sim->coordinator, node) == QFS_NODE_STATE_EVICTED;
 }
 
-/* Not before its time; and a copy of any node's files as they are now must show, when it is restored, that it is
- * older than the delete: by the settled operations that it knows of (tombstone_gc.c). */
+/* Not before its time; and a copy of any node's files as they are now must show, when it is
+ * restored, that it is older than the delete: by the settled operations that it knows of
+ * (tombstone_gc.c). */
 static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
   gint64 age_ms = sim->greatest_wall_ms - tombstone->attr.ctime_ns / 1000000;
   SIM_CHECK(sim, sim->collect_forced || age_ms >= (gint64)sim->config.tombstone_grace_s * 1000,
@@ -476,14 +487,15 @@ static gboolean anything_older(Sim *sim, const SimKey *key, const QfsRecord *tom
   return FALSE;
 }
 
-/* A tombstone goes from a node: nothing older may be left anywhere that could bring the key back. Evicted nodes are
- * wiped before they could. */
+/* A tombstone goes from a node: nothing older may be left anywhere that could bring the key back.
+ * Evicted nodes are wiped before they could. */
 static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tombstone) {
   if (sim->loss_accepted) /* an older version may be the newest now */
     return;
   check_purge_time(sim, node, tombstone);
   for (guint i = 1; i <= sim->nodes_all; i++) {
-    /* What was planted came out of nothing, perhaps since the node was asked: a comparison removes it. */
+    /* What was planted came out of nothing, perhaps since the node was asked: a comparison removes
+     * it. */
     if (is_evicted(sim, i) || g_hash_table_contains(sim->disk[i].planted, key->name))
       continue;
     g_autoptr(QfsRecord) now = sim_disk_record(&sim->disk[i], key->name);
@@ -504,10 +516,13 @@ static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tomb
 }
 
 static gboolean owns_name(Sim *sim, guint node, const char *key) {
-  return sim->coordinator != NULL && qfs_set_has(qfs_coordinator_owners(sim->coordinator, key), node);
+  return sim->coordinator != NULL &&
+         qfs_set_has(qfs_coordinator_owners(sim->coordinator, key), node);
 }
 
-static gboolean owns(Sim *sim, guint node, const SimKey *key) { return owns_name(sim, node, key->name); }
+static gboolean owns(Sim *sim, guint node, const SimKey *key) {
+  return owns_name(sim, node, key->name);
+}
 
 /* What goes from a node that does not own the key must be safe with all who do. */
 static void check_owners_have(Sim *sim, guint node, const SimKey *key, const QfsRecord *old) {
@@ -519,7 +534,8 @@ static void check_owners_have(Sim *sim, guint node, const SimKey *key, const Qfs
       continue;
     g_autoptr(QfsRecord) held = sim_disk_durable_record(&sim->disk[i], key->name);
     SIM_CHECK(sim, sim_record_order(held, old) >= 0,
-              "node %u, no owner, let %s@%" G_GUINT64_FORMAT " go, which owner %u does not have durably",
+              "node %u, no owner, let %s@%" G_GUINT64_FORMAT
+              " go, which owner %u does not have durably",
               node, key->name, old->timestamp, i);
   }
 }
@@ -538,15 +554,16 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
   SIM_TRACE(sim, "node %u goes back from %s@%" G_GUINT64_FORMAT " to @%" G_GUINT64_FORMAT, node,
             old->key, old->timestamp, new != NULL ? new->timestamp : 0);
   gboolean in_sync = is_in_sync(sim, node);
-  if (new == NULL && key == NULL && (old->kind == QFS_KIND_TOMBSTONE || !owns_name(sim, node, old->key)))
+  if (new == NULL && key == NULL &&
+      (old->kind == QFS_KIND_TOMBSTONE || !owns_name(sim, node, old->key)))
     return; /* walk.c looks at what is there in the end */
-  if (new == NULL && in_sync && key != NULL && !owns(sim, node, key)) {
+  if (new == NULL && in_sync &&key != NULL && !owns(sim, node, key)) {
     check_owners_have(sim, node, key, old);
     if (old->kind == QFS_KIND_TOMBSTONE && sim->coordinator != NULL && owners_are_gone(sim, key))
       sim_history_purged(sim, key, old); /* nobody has it any more: nothing older may come back */
     return;
   }
-  if (new == NULL && in_sync && key != NULL) {
+  if (new == NULL && in_sync &&key != NULL) {
     if (old->kind == QFS_KIND_TOMBSTONE)
       check_purge(sim, node, key, old);
     else
@@ -557,8 +574,8 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
   }
   if (sim_is_leftover(key, old))
     return;
-  /* The request to collect it may find the node out of S; a returning node also loses tombstones that nobody
-   * acknowledged. */
+  /* The request to collect it may find the node out of S; a returning node also loses tombstones
+   * that nobody acknowledged. */
   if (new == NULL && key != NULL && old->kind == QFS_KIND_TOMBSTONE && sim->disk[node].collecting &&
       !anything_older(sim, key, old)) {
     if (owns(sim, node, key))
@@ -578,15 +595,17 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
 
 void sim_check_mended(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new) {
   const SimKey *key = sim_history_find_key(sim->history, old->key);
-  SIM_TRACE(sim, "node %u has the row of %s@%" G_GUINT64_FORMAT " mended to @%" G_GUINT64_FORMAT, node, old->key,
-            old->timestamp, new != NULL ? new->timestamp : 0);
+  SIM_TRACE(sim, "node %u has the row of %s@%" G_GUINT64_FORMAT " mended to @%" G_GUINT64_FORMAT,
+            node, old->key, old->timestamp, new != NULL ? new->timestamp : 0);
   /* What was in flight is sent again. */
-  if (key == NULL || key->acked == NULL || sim->loss_accepted || sim_is_purged(key, key->acked) || sim_is_leftover(key, old))
+  if (key == NULL || key->acked == NULL || sim->loss_accepted || sim_is_purged(key, key->acked) ||
+      sim_is_leftover(key, old))
     return;
   SIM_CHECK(sim, !is_in_sync(sim, node) || sim_record_order(new, key->acked) >= 0,
-            "node %u is in sync, and its row of %s@%" G_GUINT64_FORMAT " was mended to @%" G_GUINT64_FORMAT
-            ", but @%" G_GUINT64_FORMAT " was acknowledged",
-            node, old->key, old->timestamp, new != NULL ? new->timestamp : 0, key->acked->timestamp);
+            "node %u is in sync, and its row of %s@%" G_GUINT64_FORMAT
+            " was mended to @%" G_GUINT64_FORMAT ", but @%" G_GUINT64_FORMAT " was acknowledged",
+            node, old->key, old->timestamp, new != NULL ? new->timestamp : 0,
+            key->acked->timestamp);
 }
 
 void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,
@@ -602,8 +621,9 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
             old != NULL ? (int)old->kind : -1, result, wanted);
 }
 
-/* A version that was not settled survives the loss of W-1 of its holders; then nobody who is left may have it, and
- * that the others count is right as long as its key is not available (promise 7). */
+/* A version that was not settled survives the loss of W-1 of its holders; then nobody who is left
+ * may have it, and that the others count is right as long as its key is not available (promise
+ * 7). */
 static gboolean may_be_hidden(Sim *sim, const SimKey *key) {
   if (!qfs_coordinator_is_blocked(sim->coordinator, key->name))
     return FALSE;
@@ -617,11 +637,12 @@ static gboolean may_be_hidden(Sim *sim, const SimKey *key) {
 void sim_check_whole(Sim *sim, guint node) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
-    if (key->acked == NULL || sim->loss_accepted || sim->now_us - key->acked_us < JOINED_SETTLES_US ||
-        sim_is_purged(key, key->acked) ||
+    if (key->acked == NULL || sim->loss_accepted ||
+        sim->now_us - key->acked_us < JOINED_SETTLES_US || sim_is_purged(key, key->acked) ||
         !qfs_set_has(qfs_coordinator_owners(sim->coordinator, key->name), node))
       continue;
-    SIM_CHECK(sim, holds(sim, node, key->name, key->acked, sim_disk_record) || may_be_hidden(sim, key),
+    SIM_CHECK(sim,
+              holds(sim, node, key->name, key->acked, sim_disk_record) || may_be_hidden(sim, key),
               "node %u counts as in sync again, but lacks %s@%" G_GUINT64_FORMAT
               " that was acknowledged %" G_GINT64_FORMAT " ms ago",
               node, key->name, key->acked->timestamp, (sim->now_us - key->acked_us) / SIM_MS);
@@ -635,7 +656,8 @@ void sim_check_wipe(Sim *sim, guint node) {
   SIM_CHECK(sim, sim->disk[node].rolled_back || sim->loss_accepted,
             "node %u was wiped, but its replica never lost anything", node);
   SIM_CHECK(sim, sim->disk[node].wiped_incarnation != sim->disk[node].wipe_incarnation,
-            "node %u was wiped twice by one request: what it was given after the first is gone", node);
+            "node %u was wiped twice by one request: what it was given after the first is gone",
+            node);
 }
 
 void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsNodeMeta *new) {

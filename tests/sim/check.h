@@ -1,4 +1,5 @@
-/* check.h - the invariants: what cluster/README.md promises, as code. Each failure ends the run (sim_fail).
+/* check.h - the invariants: what cluster/README.md promises, as code. Each failure ends the run
+ * (sim_fail).
  *
  *   check.c          versions: freshness, invention, acknowledgement, timestamps; steps of nodes
  *   check_content.c  the bytes of a value belong to exactly its version
@@ -7,69 +8,82 @@
  *   check_final.c    after all faults: owners agree, nothing is owed
  *   linear.c         an independent search for a linear order of each group's history
  *
- * Each is checked at the event that can break it: the end of an operation (E), a node's step on its disk (N), the
- * end of a process (P), a node's return (R), rest (Q); and proven by mutations that it catches.
+ * Each is checked at the event that can break it: the end of an operation (E), a node's step on its
+ * disk (N), the end of a process (P), a node's return (R), rest (Q); and proven by mutations that
+ * it catches.
  *
- *   invariant                                         when where                   mutations, such as
- *   timestamps are unique and grow in real time;      E    check_issued            timestamps-reused, ceiling-forgotten,
- *     far-future explicit ones do not drag them                                    clock-follows-wall, clock-dragged
- *   an acknowledged version, or a newer one, is on    E    check_held_but          ack-below-quorum, ack-counts-joining
- *     W complete replicas, and stays there            NP   sim_check_still_held    rebase-copies-nothing
- *     on stable storage there, when so asked          E    sim_check_durable       sync-not-durable, durable-not-asked
- *   a get is not older than any write acknowledged    E    sim_check_seen          read-joining, read-stand-in,
- *     before it began, and never goes back                                         read-unacknowledged, blocked-ignored
- *   it is one that some operation wrote, whole        E    sim_check_maker, _content read-counter-not-checked,
- *                                                                                  chunks-read-anywhere
- *   what was refused is never seen later              E    sim_check_maker         refused-after-sent
- *   a deleted key stays deleted                       E    sim_check_seen          purge-with-nodes-away
- *     a tombstone goes when nothing older is left,    N    check_purge, _purge_time purge-in-same-epoch, purge-in-grace,
- *     also after a loss of power, and not before its                               purge-before-settled,
- *     grace is over                                                                purge-without-checks
- *   a superseded outcome names a version at least     E    check_superseded        superseded-before-acknowledged
- *     as new
- *   lines are there whole, once, in order; cells as   E    sim_check_content       append-at-old-end
- *     the latest writer left them
- *   exclusive and conditional changes, renames and    E    check_precondition, linear exclusive-ignored, rename-replaces,
- *     removals of directories keep their conditions                                condition-ignored, rmdir-full
- *   a listing has what was there throughout, and      E    sim_check_list          list-too-few, list-without-memory
- *     nothing that was absent throughout
- *   versions at a replica go down only by force, and  N    sim_check_regress       storage-no-last-writer
- *     only on one that is not in sync
- *   a record comes to a node after those of its       N    sim_check_has_chunks    record-before-chunks,
- *     chunks that are not settled                                                  chunks-ack-at-one
- *   a value is not given another key, nor written to   E    sim_check_content,      moved-chunks-not-synced
- *     there, before its chunks are on stable storage        sim_walk_check
- *   merging takes the greater of a total order: it is N    sim_check_merge         ties-reversed, timestamps-signed,
- *     commutative, associative, idempotent                                         tombstone-loses-ties
- *   epochs, views, generations, ceilings that a node  N    sim_check_promises      stale-epoch-accepted
- *     promised do not go back
- *   a replica is wiped only if it lost something, and N    sim_check_wipe          wipe-repeated
- *     once per request
- *   corrupt bytes never reach a reader                E    sim_check_content       storage-record-unchecked,
- *                                                                                  storage-chunk-unchecked
- *   a node that was away or rebuilt counts when it is R    sim_check_whole         amnesia-ignored, catchup-skips-chunks,
- *     whole                                                                        damage-not-rebuilt
- *   at rest all owners hold the same bytes, on stable Q    sim_check_converged     settle-past-flights,
- *     storage                                                                      storage-log-not-synced
- *   what was settled when the daemon ended is there    R    sim_faults_check_rest,  rest-forgotten, rest-ends-unheard,
- *     whatever minority of the nodes is lost               fail_while_away         rest-before-settled
- *   at rest no debt is left: intents, rows at nodes   Q    wait_for_intents,       intent-sent-again, tidy-keeps-all,
- *     that do not own them, tombstones after               sim_check_converged,    catchup-keeps-intents
- *     collecting                                           sim_check_collected
- *   also after N or K changed: exactly K copies       Q    sim_check_converged     resize-switch-without-move,
- *                                                                                  resize-flights-to-old-holders
- *   what a node that is no owner lets go, all owners  N    check_owners_have       (not yet)
- *     have on stable storage
- *   watchers are told of every acknowledged change,   E    sim_check_changed,      tell-no-renames, tell-before-quorum
- *     once, before its answer, and of nothing else         sim_check_told
- *   an answer that is still to be trusted is not      E    sim_trust_ask           tell-before-quorum
- *     older than what is known to be there
- *   the history of every group has a linear order     Q    sim_check_linear        rename-without-intent, rmdir-races
- *   files have as many names as they count, all names EQ   linked.c                link-count-stays, link-file-stays,
- *     the same value, and none is left without                                     link-not-kept, link-written-over
- *   every request is answered by its deadline, or     E    client.c                deadline-ignored,
- *     while nodes are given up and a majority answers,      directed_slow.c     deadline-not-extended
- *     within twice the time
+ * - Timestamps are unique and grow in real time; far-future explicit ones do not drag them.
+ *       (E) check_issued: timestamps_reused, ceiling_forgotten, clock_follows_wall, clock_dragged
+ * - An acknowledged version, or a newer one, is on a write quorum of complete replicas.
+ *       (E) check_held_but: ack_below_quorum, ack_counts_joining
+ * - It stays there.
+ *       (NP) sim_check_still_held: rebase_copies_nothing
+ * - It is on stable storage there, when so asked.
+ *       (E) sim_check_durable: sync_not_durable, durable_not_asked
+ * - A get is not older than any write acknowledged before it began, and never goes back.
+ *       (E) sim_check_seen: read_joining, read_stand_in, read_unacknowledged, blocked_ignored
+ * - It is one that some operation wrote, whole.
+ *       (E) sim_check_maker, _content: read_counter_not_checked, chunks_read_anywhere
+ * - What was refused is never seen later.
+ *       (E) sim_check_maker: refused_after_sent
+ * - A deleted key stays deleted.
+ *       (E) sim_check_seen: purge_with_nodes_away
+ * - A tombstone goes when nothing older is left, also after a loss of power, and not before its
+ *   grace is over.
+ *       (N) check_purge, _purge_time: purge_in_same_epoch, purge_in_grace, purge_before_settled,
+ *       purge_without_checks
+ * - A superseded outcome names a version at least as new.
+ *       (E) check_superseded: superseded_before_acknowledged
+ * - Lines are there whole, once, in order; cells as the latest writer left them.
+ *       (E) sim_check_content: append_at_old_end
+ * - Exclusive and conditional changes, renames and removals of directories keep their conditions.
+ *       (E) check_precondition, linear: exclusive_ignored, rename_replaces, condition_ignored,
+ *       rmdir_full
+ * - A listing has what was there throughout, and nothing that was absent throughout.
+ *       (E) sim_check_list: list_too_few, list_without_memory
+ * - Versions at a replica go down only by force, and only on one that is not in sync.
+ *       (N) sim_check_regress: storage_no_last_writer
+ * - A record comes to a node after those of its chunks that are not settled.
+ *       (N) sim_check_has_chunks: record_before_chunks, chunks_ack_at_one
+ * - A value is not given another key, nor written to there, before its chunks are on stable storage.
+ *       (E) sim_check_content, sim_walk_check: moved_chunks_not_synced
+ * - Merging takes the greater of a total order: it is commutative, associative, idempotent.
+ *       (N) sim_check_merge: ties_reversed, timestamps_signed, tombstone_loses_ties
+ * - Epochs, views, generations, ceilings that a node promised do not go back.
+ *       (N) sim_check_promises: stale_epoch_accepted
+ * - A replica is wiped only if it lost something, and once per request.
+ *       (N) sim_check_wipe: wipe_repeated
+ * - Corrupt bytes never reach a reader.
+ *       (E) sim_check_content: storage_record_unchecked, storage_chunk_unchecked
+ * - A node that was away or rebuilt counts when it is whole.
+ *       (R) sim_check_whole: amnesia_ignored, catchup_skips_chunks, damage_not_rebuilt
+ * - At rest all owners hold the same bytes, on stable storage.
+ *       (Q) sim_check_converged: settle_past_flights, storage_log_not_synced
+ * - What was settled when the daemon ended is there whatever minority of the nodes is lost.
+ *       (R) sim_faults_check_rest, fail_while_away: rest_forgotten, rest_ends_unheard,
+ *       rest_before_settled
+ * - At rest no debt is left: intents, rows at nodes that do not own them, tombstones after
+ *   collecting.
+ *       (Q) wait_for_intents, sim_check_converged, sim_check_collected: intent_sent_again,
+ *       tidy_keeps_all, catchup_keeps_intents
+ * - Also after N or K changed: exactly K copies.
+ *       (Q) sim_check_converged: resize_switch_without_move, resize_flights_to_old_holders
+ * - What a node that is no owner lets go, all owners have on stable storage.
+ *       (N) check_owners_have
+ * - Watchers are told of every acknowledged change, once, before its answer, and of nothing else.
+ *       (E) sim_check_changed, sim_check_told: tell_no_renames, tell_before_quorum
+ * - An answer that is still to be trusted is not older than what is known to be there.
+ *       (E) sim_trust_ask: tell_before_quorum
+ * - The history of every group has a linear order.
+ *       (Q) sim_check_linear
+ * - Files have as many names as they count, all names the same value, and none is left without.
+ *       (EQ) linked.c: link_count_stays, link_file_stays, link_not_kept, link_written_over
+ * - Every request is answered by its deadline; while nodes are given up and a majority answers,
+ *   within twice the time.
+ *       (E) client.c, directed_slow.c: deadline_ignored
+ * - With several hosts every name has its directory, no directory is below itself, and no number is
+ *   given twice.
+ *       (E) hosts_model.c: parent_not_held, ancestors_not_held
  */
 #pragma once
 
@@ -101,8 +115,8 @@ void sim_check_content(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *dat
 void sim_check_changed(const QfsChange *change, gpointer sim);
 /* The change that made `record` of `key` is being acknowledged: it was told. */
 void sim_check_told(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record);
-/* check_trust.c. A client is about to get `key`: what is asked under, for sim_trust_answered, and a check of what need not
- * have been asked. */
+/* check_trust.c. A client is about to get `key`: what is asked under, for sim_trust_answered, and a
+ * check of what need not have been asked. */
 void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out);
 void sim_trust_answered(SimKey *key, const SimTrust *asked, QfsRecord *record);
 /* QfsEngineWatch: `key` changed although nobody asked for it. */
@@ -120,11 +134,12 @@ void sim_check_mended(Sim *sim, guint node, const QfsRecord *old, const QfsRecor
 void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,
                        gboolean force);
 void sim_check_wipe(Sim *sim, guint node);
-/* `new` met `old` (NULL: none) without force: merging is the greater one of a total order, so it is commutative,
- * associative and idempotent. */
+/* `new` met `old` (NULL: none) without force: merging is the greater one of a total order, so it is
+ * commutative, associative and idempotent. */
 void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,
                      QfsApplyResult result);
-/* A node has become a member of the in-sync set: it holds all that was acknowledged of the keys that it owns. */
+/* A node has become a member of the in-sync set: it holds all that was acknowledged of the keys
+ * that it owns. */
 void sim_check_whole(Sim *sim, guint node);
 /* The node replaces what it knows of itself. */
 void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsNodeMeta *new);
@@ -142,7 +157,8 @@ void sim_check_converged(Sim *sim);
 guint sim_intents_left(Sim *sim, guint *out_node);
 /* No tombstone is left at any node. */
 void sim_check_collected(Sim *sim);
-/* Every chunk row at every node is needed by some record, and the node is an owner of its object. */
+/* Every chunk row at every node is needed by some record, and the node is an owner of its
+ * object. */
 void sim_check_reclaimed(Sim *sim);
 /* The history of every group has a linear order. */
 void sim_check_linear(Sim *sim);

@@ -1,4 +1,5 @@
-/* check_changes.c - what watchers are told: each acknowledged change, once, and nothing else. See check.h. */
+/* check_changes.c - what watchers are told: each acknowledged change, once, and nothing else. See
+ * check.h. */
 #include "check.h"
 
 static gboolean is_told(const SimKey *key, const QfsRecord *record) {

@@ -1,6 +1,7 @@
-/* check_chunks.c - a node that has a record has all its chunk rows that are not settled: after a loss of power it may be
- * the only one with the record (recovery.c, replicated_write.c). Not if the record has another key than its object was made for: its
- * chunks are on stable storage at a quorum before that (moved_chunks.c). See check.h. */
+/* check_chunks.c - a node that has a record has all its chunk rows that are not settled: after a
+ * loss of power it may be the only one with the record (recovery.c, replicated_write.c). Not if the
+ * record has another key than its object was made for: its chunks are on stable storage at a quorum
+ * before that (moved_chunks.c). See check.h. */
 #include "check.h"
 
 #include "cluster/replicas/protocol/placement.h"
@@ -10,15 +11,20 @@
 static GTreeNode *first_row(const MemDisk *mem, QfsObjectId object) {
   const QfsChunk probe = {.object = object};
   GTreeNode *at = g_tree_lower_bound(mem->chunks, &probe);
-  return at != NULL && qfs_object_equal(((const QfsChunk *)g_tree_node_value(at))->object, object) ? at : NULL;
+  return at != NULL && qfs_object_equal(((const QfsChunk *)g_tree_node_value(at))->object, object)
+             ? at
+             : NULL;
 }
 
 static GTreeNode *next_row(GTreeNode *at, QfsObjectId object) {
   at = g_tree_node_next(at);
-  return at != NULL && qfs_object_equal(((const QfsChunk *)g_tree_node_value(at))->object, object) ? at : NULL;
+  return at != NULL && qfs_object_equal(((const QfsChunk *)g_tree_node_value(at))->object, object)
+             ? at
+             : NULL;
 }
 
-/* Has the record a newer row of this index at the node? Then what is older may be gone elsewhere. */
+/* Has the record a newer row of this index at the node? Then what is older may be gone
+ * elsewhere. */
 static gboolean is_covered(const MemDisk *mem, const QfsChunk *row, const QfsRecord *record) {
   GTreeNode *at = g_tree_upper_bound(mem->chunks, row);
   for (; at != NULL; at = g_tree_node_next(at)) {
@@ -33,7 +39,8 @@ static gboolean is_covered(const MemDisk *mem, const QfsChunk *row, const QfsRec
 
 /* Has the node the row, or a newer one of its index that the record has? */
 static gboolean has_or_newer(const MemDisk *mem, const QfsChunk *row, const QfsRecord *record) {
-  for (GTreeNode *at = g_tree_lower_bound(mem->chunks, row); at != NULL; at = g_tree_node_next(at)) {
+  for (GTreeNode *at = g_tree_lower_bound(mem->chunks, row); at != NULL;
+       at = g_tree_node_next(at)) {
     const QfsChunk *own = g_tree_node_value(at);
     if (!qfs_object_equal(own->object, row->object) || own->index != row->index)
       return FALSE;
@@ -57,23 +64,27 @@ static gboolean is_whole(const Sim *sim, guint node) {
 
 void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
   const MemDisk *mem = sim->disk[node].mem;
-  if (mem == NULL || record->object.placement != qfs_key_hash(record->key) || record->tail_offset == 0 || sim->coordinator == NULL ||
-      !is_whole(sim, node) || !qfs_set_has(qfs_coordinator_chunk_holders(sim->coordinator, record->object), node))
+  if (mem == NULL || record->object.placement != qfs_key_hash(record->key) ||
+      record->tail_offset == 0 || sim->coordinator == NULL || !is_whole(sim, node) ||
+      !qfs_set_has(qfs_coordinator_chunk_holders(sim->coordinator, record->object), node))
     return;
   const guint64 settled = greatest_settled(sim);
-  const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator); /* others may have rows that were discarded */
+  /* others may have rows that were discarded */
+  const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->nodes_all; i++) {
     if (i == node || !is_whole(sim, i) || !qfs_set_has(in_sync, i))
       continue;
-    for (GTreeNode *at = first_row(sim->disk[i].mem, record->object); at != NULL; at = next_row(at, record->object)) {
+    for (GTreeNode *at = first_row(sim->disk[i].mem, record->object); at != NULL;
+         at = next_row(at, record->object)) {
       const QfsChunk *row = g_tree_node_value(at);
-      if (row->seq <= settled || row->seq >= record->seq || row->index * QFS_CHUNK_SIZE >= record->tail_offset ||
+      if (row->seq <= settled || row->seq >= record->seq ||
+          row->index * QFS_CHUNK_SIZE >= record->tail_offset ||
           !qfs_record_owns(record, row->version) || is_covered(sim->disk[i].mem, row, record) ||
           is_covered(mem, row, record))
         continue;
       SIM_CHECK(sim, has_or_newer(mem, row, record),
-                "node %u has %s@%" G_GUINT64_FORMAT ", but not its chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
-                ", which node %u has and which is not settled",
+                "node %u has %s@%" G_GUINT64_FORMAT ", but not its chunk %" G_GUINT64_FORMAT
+                "@%" G_GUINT64_FORMAT ", which node %u has and which is not settled",
                 node, record->key, record->timestamp, row->index, row->version, i);
     }
   }

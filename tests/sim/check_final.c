@@ -97,7 +97,8 @@ static void check_key(Sim *sim, const SimKey *key) {
               "%s: node %u, no owner, holds @%" G_GUINT64_FORMAT ", newer than the owners",
               key->name, node, other->timestamp);
     SIM_CHECK(sim, other == NULL || qfs_set_has(owners, node),
-              "%s: node %u, no owner, holds @%" G_GUINT64_FORMAT, key->name, node, other->timestamp);
+              "%s: node %u, no owner, holds @%" G_GUINT64_FORMAT, key->name, node,
+              other->timestamp);
   }
   check_settled(sim, key, owners, record);
   if (record != NULL && record->kind == QFS_KIND_VALUE && record->tail_offset > 0)
@@ -161,7 +162,8 @@ static GPtrArray *all_records(Sim *sim) {
   return records;
 }
 
-/* Does `record` read the row at this place of the node's rows, or would it if the value were longer? */
+/* Does `record` read the row at this place of the node's rows, or would it if the value were
+ * longer? */
 static gboolean needs(const QfsRecord *record, GPtrArray *rows, guint at) {
   const QfsChunk *row = g_ptr_array_index(rows, at);
   if (!qfs_object_equal(record->object, row->object) || !qfs_record_owns(record, row->version))
@@ -182,8 +184,8 @@ void sim_check_reclaimed(Sim *sim) {
     g_autoptr(GPtrArray) rows = sim_disk_chunks(&sim->disk[node]);
     for (guint i = 0; i < rows->len; i++) {
       const QfsChunk *row = g_ptr_array_index(rows, i);
-      QfsNodeSet owners = qfs_placement_holders(row->object.placement, qfs_set_all(sim->nodes_n),
-                                                sim->replicas_k);
+      QfsNodeSet owners =
+          qfs_placement_holders(row->object.placement, qfs_set_all(sim->nodes_n), sim->replicas_k);
       gboolean needed = FALSE;
       for (guint k = 0; !needed && k < records->len; k++)
         needed = needs(g_ptr_array_index(records, k), rows, i);

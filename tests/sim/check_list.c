@@ -37,7 +37,8 @@ static void check_version(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *ent
   else /* of versions that differ by when they were read the later one counts */
     SIM_CHECK(sim,
               before == NULL || entry->timestamp > before->timestamp ||
-                  (entry->timestamp == before->timestamp && entry->attr.atime_ns >= before->attr.atime_ns),
+                  (entry->timestamp == before->timestamp &&
+                   entry->attr.atime_ns >= before->attr.atime_ns),
               "%s saw %s@%" G_GUINT64_FORMAT ", older than @%" G_GUINT64_FORMAT
               ", known before it began",
               sim_op_text(op), key->name, entry->timestamp, floor->record->timestamp);

@@ -99,7 +99,8 @@ static void read_more(SimClient *client) {
     return;
   }
   if (done == record->attr.size) {
-    g_autoptr(GBytes) data = g_bytes_new_static(client->bytes->data, client->bytes->len); /* nobody keeps it */
+    /* nobody keeps it */
+    g_autoptr(GBytes) data = g_bytes_new_static(client->bytes->data, client->bytes->len);
     end(client, g_steal_pointer(&client->got), data);
     return;
   }
@@ -151,11 +152,12 @@ static void was_sought(SimClient *client, QfsRequest *request) {
   qfs_request_free(request);
   if (answered) {
     SIM_CHECK(sim, to >= from && to <= size && (!hole || to > from || from == size),
-              "%s: a %s after %" G_GUINT64_FORMAT " was said to be at %" G_GUINT64_FORMAT " of %" G_GUINT64_FORMAT,
+              "%s: a %s after %" G_GUINT64_FORMAT " was said to be at %" G_GUINT64_FORMAT
+              " of %" G_GUINT64_FORMAT,
               sim_op_text(client->op), hole ? "hole" : "byte", from, to, size);
     for (guint64 at = from; !hole && at < to; at++)
-      SIM_CHECK(sim, client->bytes->data[at] == 0, "%s: %" G_GUINT64_FORMAT " was said to be in a hole",
-                sim_op_text(client->op), at);
+      SIM_CHECK(sim, client->bytes->data[at] == 0,
+                "%s: %" G_GUINT64_FORMAT " was said to be in a hole", sim_op_text(client->op), at);
     client->sought = to;
   }
   client->seek = !answered || to == size ? SEEK_OVER : hole ? SEEK_DATA_NEXT : SEEK_HOLE_NEXT;
@@ -254,7 +256,8 @@ static void was_staged(SimClient *client, QfsRequest *request) {
     client->object = request->object;
     qfs_request_free(request);
     if (client->slow)
-      sim_after(sim, sim_random_spread(&sim->random, 1 * SIM_MS, 1500 * SIM_MS), on_stage_on, client);
+      sim_after(sim, sim_random_spread(&sim->random, 1 * SIM_MS, 1500 * SIM_MS), on_stage_on,
+                client);
     else
       stage_more(client);
     return;
@@ -395,14 +398,15 @@ static gboolean majority_answers(const Sim *sim) {
   return answering >= nodes / 2 + 1;
 }
 
-/* Its deadline, or as much again while nodes are given up; not so when a majority can't be reached. Disks that hang are waited
- * for. */
+/* Its deadline, or as much again while nodes are given up; not so when a majority can't be reached.
+ * Disks that hang are waited for. */
 static void check_in_time(const SimClient *client) {
   Sim *sim = client->sim;
   const gint64 timeout_us = (gint64)sim->config.timeout_ms * SIM_MS;
   const gint64 took_us = sim->now_us - CLAMP(sim->hung_until_us, client->asked_us, sim->now_us);
   const gboolean in_time = took_us <= timeout_us + DEADLINE_SLACK_US;
-  SIM_CHECK(sim, in_time || (took_us <= 2 * timeout_us + DEADLINE_SLACK_US && majority_answers(sim)),
+  SIM_CHECK(sim,
+            in_time || (took_us <= 2 * timeout_us + DEADLINE_SLACK_US && majority_answers(sim)),
             "%s was answered after %" G_GINT64_FORMAT " us", sim_op_text(client->op), took_us);
   sim->result->prolonged += took_us > timeout_us + TICK_US;
 }
@@ -410,8 +414,11 @@ static void check_in_time(const SimClient *client) {
 static void on_done(QfsRequest *request, gpointer user_data) {
   SimClient *client = user_data;
   check_in_time(client);
-  SIM_CHECK(client->sim, !sim_faults_only_hangs(client->sim) || (request->status != QFS_NO_QUORUM && request->status != QFS_UNKNOWN),
-            "%s failed, for slowness alone: %s", sim_op_text(client->op), qfs_status_name(request->status));
+  SIM_CHECK(client->sim,
+            !sim_faults_only_hangs(client->sim) ||
+                (request->status != QFS_NO_QUORUM && request->status != QFS_UNKNOWN),
+            "%s failed, for slowness alone: %s", sim_op_text(client->op),
+            qfs_status_name(request->status));
   if (request->type == QFS_REQUEST_GET && request->status == QFS_OK)
     sim_trust_answered(client->op->key, &client->asked, request->record);
   if (request->type == QFS_REQUEST_GET)

@@ -19,9 +19,9 @@ struct SimClient {
   guint id;
   SimOp *op; /* NULL: idle */
   void (*on_idle)(SimClient *client);
-  gint64 asked_us; /* when the request under way was submitted */
-  SimTrust asked;  /* GET */
-  guint run;       /* life of the daemon that it was submitted to */
+  gint64 asked_us;    /* when the request under way was submitted */
+  SimTrust asked;     /* GET */
+  guint run;          /* life of the daemon that it was submitted to */
   guint power_losses; /* of the machine, when the operation began */
 
   QfsRequest *got; /* the answered GET, while its value is being read */

@@ -136,5 +136,6 @@ gboolean sim_cell_parse(const guint8 *data, guint cell, guint *out_op) {
   *out_op = head[0];
   if (head[0] == 0)
     return memcmp(data, zeros, SIM_CELL) == 0;
-  return head[1] == cell && is_filled(data + sizeof head, SIM_CELL - sizeof head, cell_key(head[0], cell));
+  return head[1] == cell &&
+         is_filled(data + sizeof head, SIM_CELL - sizeof head, cell_key(head[0], cell));
 }

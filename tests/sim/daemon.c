@@ -88,7 +88,8 @@ void sim_node_set_aside(Sim *sim, SimNode *node, const QfsMessage *wipe) {
   sim->disk[node->number].given_up = FALSE;
   g_autoptr(QfsReplica) replica = sim_disk_open(&sim->disk[node->number], TRUE, &error);
   if (replica != NULL && replica->ops->begin(replica, &error) &&
-      replica->ops->meta_store(replica, meta, &error) && replica->ops->commit(replica, TRUE, &error))
+      replica->ops->meta_store(replica, meta, &error) &&
+      replica->ops->commit(replica, TRUE, &error))
     node->node =
         qfs_node_new(&sim->env, node->number, wipe->incarnation, g_steal_pointer(&replica), &error);
   if (node->node == NULL) {
@@ -149,7 +150,8 @@ static void on_node_removed(Sim *sim, gpointer data) {
 void sim_node_remove(Sim *sim, guint number, guint64 incarnation) {
   Stop *stop = g_new(Stop, 1);
   *stop = (Stop){.number = number, .process = incarnation};
-  sim_after_in_run(sim, sim_random_range(&sim->random, 10, 5 * SIM_MS), on_node_removed, stop, g_free);
+  sim_after_in_run(sim, sim_random_range(&sim->random, 10, 5 * SIM_MS), on_node_removed, stop,
+                   g_free);
 }
 
 void sim_node_crash(Sim *sim, guint number, const char *reason) {
@@ -177,13 +179,14 @@ static void on_resize(Sim *sim, gpointer unused) {
   qfs_coordinator_resize(sim->coordinator, sim->nodes_n, sim->replicas_k);
 }
 
-/* What the daemon does once it serves: store.conf is written, which may take a while, with every node that may be opened
- * from now on. */
+/* What the daemon does once it serves: store.conf is written, which may take a while, with every
+ * node that may be opened from now on. */
 static void on_may_resize(Sim *sim, gpointer unused) {
   const gboolean serves = qfs_coordinator_is_serving(sim->coordinator);
   gint64 us = SIM_MS;
   if (serves)
-    us = sim_random_percent(&sim->random, 60) ? 0 : sim_random_spread(&sim->random, 100, 60 * SIM_MS);
+    us = sim_random_percent(&sim->random, 60) ? 0
+                                              : sim_random_spread(&sim->random, 100, 60 * SIM_MS);
   sim_after_in_run(sim, us, serves ? on_resize : on_may_resize, NULL, NULL);
 }
 
@@ -223,8 +226,10 @@ static void add_counts(Sim *sim) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   qfs_coordinator_status(sim->coordinator, status);
   sim->result->hedged += status->count.hedged;
-  SIM_CHECK(sim, status->count.remade_directories == 0 || sim->loss_accepted || sim->power_losses > 0,
-            "%" G_GUINT64_FORMAT " directories were made anew, though none was lost", status->count.remade_directories);
+  SIM_CHECK(sim,
+            status->count.remade_directories == 0 || sim->loss_accepted || sim->power_losses > 0,
+            "%" G_GUINT64_FORMAT " directories were made anew, though none was lost",
+            status->count.remade_directories);
   qfs_engine_status_free(status);
 }
 

@@ -1,4 +1,5 @@
-/* directed.c - scenarios that are written out, step by step (hand.h): what random faults meet too rarely to be relied on.
+/* directed.c - scenarios that are written out, step by step (hand.h): what random faults meet too
+ * rarely to be relied on.
  *
  * Each is a test point of its own; the first one that fails ends the process. */
 #include "hand.h"

@@ -1,4 +1,5 @@
-/* directed_batches.c - a batch is all or nothing, whoever is left of those who had a part of it (atomic_batch.c, replicated_write.c). */
+/* directed_batches.c - a batch is all or nothing, whoever is left of those who had a part of it
+ * (atomic_batch.c, replicated_write.c). */
 #include "hand.h"
 
 #include <string.h>
@@ -12,9 +13,13 @@ static gboolean has_row(Hand *hand, guint node, const char *key, QfsKind kind) {
   return row != NULL && row->kind == kind;
 }
 
-static gboolean is_open(Hand *hand, gconstpointer node) { return hand->node[GPOINTER_TO_UINT(node)].node != NULL; }
+static gboolean is_open(Hand *hand, gconstpointer node) {
+  return hand->node[GPOINTER_TO_UINT(node)].node != NULL;
+}
 
-static gboolean lost_name_at_1(Hand *hand, gconstpointer key) { return has_row(hand, 1, key, QFS_KIND_TOMBSTONE); }
+static gboolean lost_name_at_1(Hand *hand, gconstpointer key) {
+  return has_row(hand, 1, key, QFS_KIND_TOMBSTONE);
+}
 
 static void assert_moved_or_not(Hand *hand, const char *from, const char *to) {
   g_autofree char *old = hand_get(hand, from), *new = hand_get(hand, to);
@@ -23,9 +28,11 @@ static void assert_moved_or_not(Hand *hand, const char *from, const char *to) {
 }
 
 static void test_commit(void) {
-  /* Node 1 misses the intent. What the batch took from a key there is not all that a loss of power leaves of it. */
+  /* Node 1 misses the intent. What the batch took from a key there is not all that a loss of power
+   * leaves of it. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *from = hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+  g_autofree char *from =
+      hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
@@ -41,7 +48,8 @@ static void test_commit(void) {
 }
 
 static void test_write_after(void) {
-  /* The same of a name of a file with two: what is written over the name is not all that is left of the batch. */
+  /* The same of a name of a file with two: what is written over the name is not all that is left of
+   * the batch. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "name", "old"), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "name", "other"), ==, QFS_OK);
@@ -60,8 +68,8 @@ static void test_write_after(void) {
 }
 
 static void test_told_again(void) {
-  /* A round of settling begins when all have their part of the batch. Then node 4 takes over from node 3, which has not
-   * answered: the intent stays until it, too, has its part. */
+  /* A round of settling begins when all have their part of the batch. Then node 4 takes over from
+   * node 3, which has not answered: the intent stays until it, too, has its part. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from = hand_key_with_next(hand, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = hand_key(hand, "to", NODES(1, 2, 5));
@@ -89,9 +97,11 @@ static void test_told_again(void) {
 }
 
 static void test_copied(void) {
-  /* Node 1 returns after the batch was carried out, and is given its half of it: with the intent, while that counts. */
+  /* Node 1 returns after the batch was carried out, and is given its half of it: with the intent,
+   * while that counts. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *from = hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+  g_autofree char *from =
+      hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
@@ -114,17 +124,19 @@ static gboolean is_synced_1(Hand *hand, gconstpointer before) {
 }
 
 static void test_kept(void) {
-  /* Node 1 is catching up, and is told of a batch; its process ends, and it catches up once more. It is given its part of the
-   * batch, and keeps the intent while that is not settled. */
+  /* Node 1 is catching up, and is told of a batch; its process ends, and it catches up once more.
+   * It is given its part of the batch, and keeps the intent while that is not settled. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *from = hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+  g_autofree char *from =
+      hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   hand_take_away(hand, 1);
   hand_settle(hand, qfs_set_all(5) & ~ONLY(1));
   for (guint i = 1; i <= 5; i++)
-    hand_lose(hand, i, HAND_TYPE(SYNC)); /* nothing is on stable storage from here on, and it does not come to its end */
+    /* nothing is on stable storage from here on, and it does not come to its end */
+    hand_lose(hand, i, HAND_TYPE(SYNC));
   guint before = hand->sent[1][QFS_MESSAGE_SYNC];
   hand->away = 0;
   hand_run_until(hand, is_synced_1, GUINT_TO_POINTER(before));
@@ -172,8 +184,9 @@ static void test_late_intent(void) {
 }
 
 static void test_intent_again(void) {
-  /* A write that waits for space at node 2 keeps all that follows from being settled. A batch is over all the same when
-   * node 1 returns, which is to hold one of its keys: it is not told of the batch any more. */
+  /* A write that waits for space at node 2 keeps all that follows from being settled. A batch is
+   * over all the same when node 1 returns, which is to hold one of its keys: it is not told of the
+   * batch any more. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *waits = hand_key(hand, "waits", ONLY(2) | ONLY(3) | ONLY(5));
   g_autofree char *from = hand_key_with_next(hand, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
@@ -197,10 +210,13 @@ static void test_intent_again(void) {
 
 /* ---- who lacks the chunks ---- */
 
-static gboolean scanned(Hand *hand, gconstpointer from) { return hand->sent[2][QFS_MESSAGE_SCAN_RECORDS] > GPOINTER_TO_UINT(from); }
+static gboolean scanned(Hand *hand, gconstpointer from) {
+  return hand->sent[2][QFS_MESSAGE_SCAN_RECORDS] > GPOINTER_TO_UINT(from);
+}
 
 static void test_copied_value(void) {
-  /* A value is written while node 1 is about to be given copies of records, and its chunks are lost on the way there. */
+  /* A value is written while node 1 is about to be given copies of records, and its chunks are lost
+   * on the way there. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
   hand_take_away(hand, 1);
@@ -209,7 +225,8 @@ static void test_copied_value(void) {
   hand_lose(hand, 2, HAND_TYPE(SCAN_RECORDS));
   hand->away = 0;
   hand_run_until(hand, scanned, GUINT_TO_POINTER(before));
-  hand_lose(hand, 1, HAND_TYPE(CHUNKS) | HAND_TYPE(SYNC)); /* it does not come to its end meanwhile */
+  /* it does not come to its end meanwhile */
+  hand_lose(hand, 1, HAND_TYPE(CHUNKS) | HAND_TYPE(SYNC));
   g_assert_cmpint(hand_put(hand, "big", value), ==, QFS_OK);
   hand_lose(hand, 2, 0);
   hand_run(hand, 100000);
@@ -223,8 +240,9 @@ static void test_copied_value(void) {
 }
 
 static void test_put_back(void) {
-  /* Node 1 alone has a version of the far future that nobody acknowledged. It returns while a large value is not settled, which
-   * is to take the place of that: not before its chunks, which are lost on the way. */
+  /* Node 1 alone has a version of the far future that nobody acknowledged. It returns while a large
+   * value is not settled, which is to take the place of that: not before its chunks, which are lost
+   * on the way. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
@@ -272,20 +290,24 @@ static QfsNodeSet holders_of_file(Hand *hand, const char *name) {
 static char *name_of_file_elsewhere(Hand *hand, QfsNodeSet *out_elsewhere) {
   for (guint i = 0;; i++) {
     g_autofree char *prefix = g_strdup_printf("name%u-", i), *other = g_strdup_printf("other%u", i);
-    g_autofree char *name = hand_key(hand, prefix, QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+    g_autofree char *name =
+        hand_key(hand, prefix, QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
     g_assert_cmpint(hand_put(hand, name, "old"), ==, QFS_OK);
     g_assert_cmpint(hand_link(hand, name, other), ==, QFS_OK);
-    *out_elsewhere = holders_of_file(hand, name) & ~(QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+    *out_elsewhere =
+        holders_of_file(hand, name) & ~(QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
     if (*out_elsewhere != 0)
       return g_steal_pointer(&name);
   }
 }
 
 static void test_staged(void) {
-  /* A large value that was staged under a name is published where the name leads. Only who has no chunks of it is left. */
+  /* A large value that was staged under a name is published where the name leads. Only who has no
+   * chunks of it is left. */
   Hand *hand = hand_new(5, 3);
   QfsNodeSet elsewhere;
-  g_autofree char *value = g_strnfill(200000, 'v'), *name = name_of_file_elsewhere(hand, &elsewhere);
+  g_autofree char *value = g_strnfill(200000, 'v'),
+                  *name = name_of_file_elsewhere(hand, &elsewhere);
   hand_settle(hand, qfs_set_all(5));
   QfsRequest *stage = hand_put_request(name, value);
   stage->flags = QFS_WRITE_STAGE;
@@ -311,13 +333,15 @@ static void test_staged(void) {
 
 static QfsNodeSet owners_of_file(Hand *hand, const char *name) {
   QfsNodeSet holders = qfs_coordinator_holders(hand->coordinator, name);
-  g_autofree char *file = qfs_record_link_target(hand_row(hand, (guint)__builtin_ctzll(holders) + 1, name));
+  g_autofree char *file =
+      qfs_record_link_target(hand_row(hand, (guint)__builtin_ctzll(holders) + 1, name));
   return qfs_coordinator_holders(hand->coordinator, file);
 }
 
 static void test_carried(void) {
-  /* A name is taken from one file and given to another. Of all who have a part of that a loss of power leaves those that know
-   * of the second step only: carried out from there, it does not leave the first file with a name too much. */
+  /* A name is taken from one file and given to another. Of all who have a part of that a loss of
+   * power leaves those that know of the second step only: carried out from there, it does not leave
+   * the first file with a name too much. */
   Hand *hand = hand_new(6, 3);
   guint tried = 0;
   for (guint i = 0; tried == 0 && i < 50; i++) {
@@ -348,7 +372,8 @@ static void test_carried(void) {
 
 /* ---- refused for lack of space ---- */
 
-/* Something is refused at full nodes while an earlier append is on its way: what comes next builds on that append. */
+/* Something is refused at full nodes while an earlier append is on its way: what comes next builds
+ * on that append. */
 static void check_refused(QfsRequest *refused) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "log", "a"), ==, QFS_OK);
@@ -372,7 +397,9 @@ static void check_refused(QfsRequest *refused) {
   hand_free(hand);
 }
 
-static void test_refused_batch(void) { check_refused(hand_two_keys(QFS_REQUEST_RENAME, "log", "log2")); }
+static void test_refused_batch(void) {
+  check_refused(hand_two_keys(QFS_REQUEST_RENAME, "log", "log2"));
+}
 
 static void test_many_names(void) {
   /* Each link of a file carries those that are not settled: that they are many makes none dear. */
@@ -387,7 +414,9 @@ static void test_many_names(void) {
   hand_free(hand);
 }
 
-static void test_refused_write(void) { check_refused(hand_put_request("log", "longer")); }
+static void test_refused_write(void) {
+  check_refused(hand_put_request("log", "longer"));
+}
 
 static QfsStatus set_attributes(Hand *hand, const char *key, const char *attributes) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
@@ -396,7 +425,8 @@ static QfsStatus set_attributes(Hand *hand, const char *key, const char *attribu
   return hand_wait(hand, request);
 }
 
-/* On full disks a value is emptied, or gets fewer attributes, like a delete. More of them take room, also of an empty value. */
+/* On full disks a value is emptied, or gets fewer attributes, like a delete. More of them take
+ * room, also of an empty value. */
 static void test_makes_room(void) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "empty", ""), ==, QFS_OK);

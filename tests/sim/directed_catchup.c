@@ -1,20 +1,30 @@
-/* directed_catchup.c - a node returns while much is not settled; a listing while a node lags (catchup.c, op_list.c). */
+/* directed_catchup.c - a node returns while much is not settled; a listing while a node lags
+ * (catchup.c, op_list.c). */
 #include "hand.h"
 
 #include <string.h>
 
 #define N_KEYS 700
 
-static gboolean is_with(Hand *hand, gconstpointer node) { return !hand_is_without(hand, node); }
+static gboolean is_with(Hand *hand, gconstpointer node) {
+  return !hand_is_without(hand, node);
+}
 
-static gboolean is_open(Hand *hand, gconstpointer unused) { return hand->node[1].node != NULL; }
+static gboolean is_open(Hand *hand, gconstpointer unused) {
+  return hand->node[1].node != NULL;
+}
 
-static gboolean is_settled_at_2(Hand *hand, gconstpointer unused) { return hand_meta(hand, 2).mark > 0; }
+static gboolean is_settled_at_2(Hand *hand, gconstpointer unused) {
+  return hand_meta(hand, 2).mark > 0;
+}
 
-static gboolean has_first(Hand *hand, gconstpointer unused) { return hand_row(hand, 1, "key0") != NULL; }
+static gboolean has_first(Hand *hand, gconstpointer unused) {
+  return hand_row(hand, 1, "key0") != NULL;
+}
 
 static void test_much_missed(void) {
-  /* Node 1 missed more than fits into one page, and nothing of it is settled yet when it returns. */
+  /* Node 1 missed more than fits into one page, and nothing of it is settled yet when it
+   * returns. */
   Hand *hand = hand_new(3, 3);
   QfsRequest *request[N_KEYS];
   hand_take_away(hand, 1);
@@ -58,7 +68,8 @@ static gboolean lists(Hand *hand, const char *dir, const char *key) {
 }
 
 static void test_listing(void) {
-  /* Each node in turn misses what was acknowledged, and then a delete: a listing shows neither too little nor too much. */
+  /* Each node in turn misses what was acknowledged, and then a delete: a listing shows neither too
+   * little nor too much. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *dir = qfs_dir_text(hand_number("dir"));
   g_assert_cmpint(hand_mkdir(hand, "dir"), ==, QFS_OK);
@@ -95,7 +106,8 @@ static Hand *let_two_return(guint lost) {
 }
 
 static void test_down_waits(void) {
-  /* Who takes two nodes up and then two others down, without waiting in between, can go on writing. */
+  /* Who takes two nodes up and then two others down, without waiting in between, can go on
+   * writing. */
   Hand *hand = let_two_return(0);
   g_assert_cmpint(hand_act(hand, 3, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "between", "value"), ==, QFS_OK);
@@ -130,9 +142,9 @@ static gboolean is_settled_at_4(Hand *hand, gconstpointer key) {
 }
 
 static void test_later_source(void) {
-  /* One replica of each key; nodes 4 and 5 were evicted and return. While node 5 is still being emptied node 4 is in sync,
-   * and is the only one to get a value. Node 5 is to hold it later: it copies from node 4, too, which was not in sync when
-   * node 5 began. */
+  /* One replica of each key; nodes 4 and 5 were evicted and return. While node 5 is still being
+   * emptied node 4 is in sync, and is the only one to get a value. Node 5 is to hold it later: it
+   * copies from node 4, too, which was not in sync when node 5 began. */
   Hand *hand = hand_new(5, 1);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(5), 5, 4);
   give_up(hand, 4);
@@ -151,8 +163,9 @@ static void test_later_source(void) {
 }
 
 static void test_no_source(void) {
-  /* Node 1 was evicted, and is still being emptied when the last node that is in sync ends. Node 2 is there again, so
-   * there is a majority; but node 1, which has nothing, is not what the others go by. */
+  /* Node 1 was evicted, and is still being emptied when the last node that is in sync ends. Node 2
+   * is there again, so there is a majority; but node 1, which has nothing, is not what the others
+   * go by. */
   Hand *hand = hand_new(3, 3);
   give_up(hand, 1);
   hand->away = 0;
@@ -176,18 +189,22 @@ static gboolean is_ahead(Hand *hand, gconstpointer key) {
   return hand_row(hand, 1, key)->timestamp > hand_row(hand, 2, key)->timestamp;
 }
 
-static gboolean has_same(Hand *hand, gconstpointer key) { return !is_ahead(hand, key); }
+static gboolean has_same(Hand *hand, gconstpointer key) {
+  return !is_ahead(hand, key);
+}
 
 static void test_counts_later(void) {
-  /* A write is at node 1, and no other node is left. Two return, and with them there are enough again; but they have still to be
-   * given what they missed. Node 2 was in sync, and so the write goes to it. That does not count before node 2 is in sync
-   * again: a get would not go by it either. */
+  /* A write is at node 1, and no other node is left. Two return, and with them there are enough
+   * again; but they have still to be given what they missed. Node 2 was in sync, and so the write
+   * goes to it. That does not count before node 2 is in sync again: a get would not go by it
+   * either. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   for (guint node = 1; node <= 3; node++)
-    hand_lose(hand, node, HAND_TYPE(SCAN_RECORDS) | HAND_TYPE(SCAN_CHUNKS)); /* nobody takes over, or catches up */
+    /* nobody takes over, or catches up */
+    hand_lose(hand, node, HAND_TYPE(SCAN_RECORDS) | HAND_TYPE(SCAN_CHUNKS));
   hand_take_away(hand, 4);
   hand_take_away(hand, 5);
   hand_lose(hand, 2, HAND_TYPE(APPLY));
@@ -231,14 +248,16 @@ static gboolean is_followed(Hand *hand, gconstpointer data) {
   return FALSE;
 }
 
-/* Each page takes as long as the others: so the share of the pages that were read is the share of the time. */
+/* Each page takes as long as the others: so the share of the pages that were read is the share of
+ * the time. */
 static void assert_even(const Course *course, guint64 rows) {
   const Look *first = &g_array_index(course->looks, Look, 0);
   const Look *last = &g_array_index(course->looks, Look, course->looks->len - 1);
   const gint64 all_us = last->at_us - first->at_us;
   guint estimates = 0;
   for (const Look *look = first; look <= last; look++) {
-    const gint64 passed_us = look->at_us - first->at_us, left_s = (last->at_us - look->at_us) / HAND_SECOND;
+    const gint64 passed_us = look->at_us - first->at_us,
+                 left_s = (last->at_us - look->at_us) / HAND_SECOND;
     g_assert_cmpuint(look->told.progress, >=, look > first ? look[-1].told.progress : 0);
     g_assert_cmpint(ABS((gint64)look->told.progress - passed_us * 100 / all_us), <=, 15);
     g_assert_cmpuint(look->told.read.chunks, <=, look->told.to_read.chunks);
@@ -272,7 +291,8 @@ static void write_much(Hand *hand, const char *prefix) {
 }
 
 static void test_progress(gconstpointer is_rebuilt) {
-  /* Node 1 has nothing, or lacks half of what there is. What the others have is read page by page, half a second each. */
+  /* Node 1 has nothing, or lacks half of what there is. What the others have is read page by page,
+   * half a second each. */
   Hand *hand = hand_new(3, 3);
   const Course course = {g_array_new(FALSE, FALSE, sizeof(Look))};
   write_much(hand, "old");
@@ -295,8 +315,9 @@ static void test_progress(gconstpointer is_rebuilt) {
 }
 
 static void test_stand_in(void) {
-  /* A node stands in for another one, and has a write that was acknowledged to nobody. A start does without it. When it
-   * returns that write goes, and the version before does not take its place there. */
+  /* A node stands in for another one, and has a write that was acknowledged to nobody. A start does
+   * without it. When it returns that write goes, and the version before does not take its place
+   * there. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);

@@ -1,4 +1,5 @@
-/* directed_chunks.c - chunks whose record is not there, or not yet, or that are nobody's (chunked_values.c, chunk_gc.c). */
+/* directed_chunks.c - chunks whose record is not there, or not yet, or that are nobody's
+ * (chunked_values.c, chunk_gc.c). */
 #include "hand.h"
 
 #include <string.h>
@@ -18,7 +19,8 @@ static void reclaim(Hand *hand) {
 }
 
 static void test_staged(void) {
-  /* A piece of a value is stored, nothing names it yet, and chunks that no value has are looked for. */
+  /* A piece of a value is stored, nothing names it yet, and chunks that no value has are looked
+   * for. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   QfsRequest *stage = hand_put_request("key", value);
@@ -46,11 +48,12 @@ static gboolean asked_1(Hand *hand, gconstpointer before) {
 }
 
 static void test_renamed_meanwhile(void) {
-  /* Which records name a value's chunks is asked of the nodes of one name before it is renamed, and of those of the other
-   * after that: none of them has any. */
+  /* Which records name a value's chunks is asked of the nodes of one name before it is renamed, and
+   * of those of the other after that: none of them has any. */
   Hand *hand = hand_new(6, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
-  g_autofree char *from = hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+  g_autofree char *from =
+      hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(4) | QFS_NODE_BIT(5) | QFS_NODE_BIT(6));
   g_assert_cmpint(hand_put(hand, from, value), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(6));
@@ -95,8 +98,8 @@ static void test_kept_size(void) {
 }
 
 static void test_given_up(void) {
-  /* A write is refused for lack of space when node 1 has its chunk already, and node 1 is not told to let that go. The
-   * next write, to another chunk, does not make it part of the value. */
+  /* A write is refused for lack of space when node 1 has its chunk already, and node 1 is not told
+   * to let that go. The next write, to another chunk, does not make it part of the value. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
@@ -119,8 +122,8 @@ static void test_given_up(void) {
 }
 
 static void test_deleted_while_full(void) {
-  /* Node 3 has no room for the chunks of a value that is deleted meanwhile. Once it has, it does not get them after all:
-   * what they were discarded by is over. */
+  /* Node 3 has no room for the chunks of a value that is deleted meanwhile. Once it has, it does
+   * not get them after all: what they were discarded by is over. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   hand->full = QFS_NODE_BIT(3);
@@ -137,13 +140,15 @@ static void test_deleted_while_full(void) {
 }
 
 static void test_note(void) {
-  /* That a value was read is noted while a write of it is on its way: not before that, for nobody is told of a note. */
+  /* That a value was read is noted while a write of it is on its way: not before that, for nobody
+   * is told of a note. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
   hand_lose(hand, 2, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY));
-  QfsRequest *write = hand_put_request("key", "new"), *note = qfs_request_new(QFS_REQUEST_SETATTR, "key", NULL, NULL);
+  QfsRequest *write = hand_put_request("key", "new"),
+             *note = qfs_request_new(QFS_REQUEST_SETATTR, "key", NULL, NULL);
   hand_submit(hand, write);
   hand_run(hand, 1000);
   hand_lose(hand, 2, 0);
@@ -160,11 +165,12 @@ static void test_note(void) {
 }
 
 static void test_renamed_before_power(void) {
-  /* A value gets a name whose holders have none of its chunks, and the power goes: of who has them nothing is left that was
-   * not on stable storage, of who has the new name everything. */
+  /* A value gets a name whose holders have none of its chunks, and the power goes: of who has them
+   * nothing is left that was not on stable storage, of who has the new name everything. */
   Hand *hand = hand_new(6, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
-  g_autofree char *from = hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
+  g_autofree char *from =
+      hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
   g_autofree char *to = hand_key(hand, "to", QFS_NODE_BIT(4) | QFS_NODE_BIT(5) | QFS_NODE_BIT(6));
   g_assert_cmpint(hand_put(hand, from, value), ==, QFS_OK);
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
@@ -176,15 +182,18 @@ static void test_renamed_before_power(void) {
   hand_free(hand);
 }
 
-static gboolean has_row_at_3(Hand *hand, gconstpointer key) { return hand_row(hand, 3, key) != NULL; }
+static gboolean has_row_at_3(Hand *hand, gconstpointer key) {
+  return hand_row(hand, 3, key) != NULL;
+}
 
 static void test_obsolete(void) {
-  /* A value is renamed and then deleted while node 3 has no room, and its chunks are discarded. Once node 3 has room it is
-   * told first what became of the value: else, were all who know that lost now, the file would be there again, full of
-   * zeros. */
+  /* A value is renamed and then deleted while node 3 has no room, and its chunks are discarded.
+   * Once node 3 has room it is told first what became of the value: else, were all who know that
+   * lost now, the file would be there again, full of zeros. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
-  g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3)), *to = hand_key(hand, "to", NODES(1, 2, 4));
+  g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3)),
+                  *to = hand_key(hand, "to", NODES(1, 2, 4));
   hand->full = NODES(3);
   g_assert_cmpint(hand_put(hand, from, value), ==, QFS_OK);
   g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);

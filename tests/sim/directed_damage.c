@@ -16,7 +16,8 @@ static void set_row(Hand *hand, guint node, const char *key, const QfsRecord *re
 }
 
 static void test_purge(void) {
-  /* A collection of tombstones by command meets one that rotted: it is mended, and then collected with the others. */
+  /* A collection of tombstones by command meets one that rotted: it is mended, and then collected
+   * with the others. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
@@ -28,7 +29,8 @@ static void test_purge(void) {
 }
 
 static void test_hidden_row(void) {
-  /* A damaged page hides a row from its node: who asks that one first hears from another that the key is there. */
+  /* A damaged page hides a row from its node: who asks that one first hears from another that the
+   * key is there. */
   Hand *hand = hand_new(3, 3);
   for (guint i = 1; i <= 3; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
@@ -69,7 +71,8 @@ static void rot_chunk(Hand *hand, guint node) {
 
 static guint bad_chunks(Hand *hand, guint node) {
   guint n = 0;
-  for (GTreeNode *at = g_tree_node_first(hand->node[node].disk->chunks); at != NULL; at = g_tree_node_next(at))
+  for (GTreeNode *at = g_tree_node_first(hand->node[node].disk->chunks); at != NULL;
+       at = g_tree_node_next(at))
     n += mem_chunk_is_bad(g_tree_node_value(at));
   return n;
 }
@@ -80,7 +83,9 @@ static void lose_disk(Hand *hand, guint node) {
   hand->away = 0;
 }
 
-static gboolean is_answered(Hand *hand, gconstpointer request) { return hand_is_answered(request); }
+static gboolean is_answered(Hand *hand, gconstpointer request) {
+  return hand_is_answered(request);
+}
 
 static QfsStatus read_status(Hand *hand, const char *key) {
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
@@ -94,8 +99,8 @@ static QfsStatus read_status(Hand *hand, const char *key) {
 }
 
 static void test_lost_chunk(void) {
-  /* One chunk rots at node 1, and the other holder loses its disk. Everything but that value stays, and is copied to the new
-   * disk; there the chunk is known to be lost, too, and no hole. */
+  /* One chunk rots at node 1, and the other holder loses its disk. Everything but that value stays,
+   * and is copied to the new disk; there the chunk is known to be lost, too, and no hole. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
@@ -136,7 +141,8 @@ static gboolean has_joined(Hand *hand, gconstpointer node) {
 }
 
 static void test_record_that_returns(void) {
-  /* The record rots at one holder, a second one loses its disk, and the third is only away: it has the good copy. */
+  /* The record rots at one holder, a second one loses its disk, and the third is only away: it has
+   * the good copy. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
@@ -220,17 +226,21 @@ static void test_many_bad_rows(void) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     mem_disk_rot_row(hand->node[1].disk, key);
   }
-  g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==, QFS_OK);
+  g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
   hand_run(hand, 60 * HAND_SECOND);
   hand_assert_value(hand, "key0", "value");
   g_assert_cmpint(hand_put(hand, "key0", "new"), ==, QFS_OK);
   hand_free(hand);
 }
 
-static guint64 scrubs(Hand *hand) { return qfs_coordinator_scrubs(hand->coordinator); }
+static guint64 scrubs(Hand *hand) {
+  return qfs_coordinator_scrubs(hand->coordinator);
+}
 
 static void test_overdue_scrub(void) {
-  /* The daemon is restarted more often than a scrub is due by its period: when it is, it begins soon after a start. */
+  /* The daemon is restarted more often than a scrub is due by its period: when it is, it begins
+   * soon after a start. */
   Hand *hand = hand_new(3, 3);
   hand->config.scrub_period_s = 86400;
   hand->config.scrubbed_ms = hand->env.wall_ms(&hand->env) - G_GINT64_CONSTANT(86400) * 1000;

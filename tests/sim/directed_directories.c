@@ -1,4 +1,5 @@
-/* directed_directories.c - directories have numbers (directories.c): what moves, what is deleted in them, and what never meets. */
+/* directed_directories.c - directories have numbers (directories.c): what moves, what is deleted in
+ * them, and what never meets. */
 #include "hand.h"
 
 static void make_two(Hand *hand, const char *a, const char *b) {
@@ -23,7 +24,8 @@ static void test_below_itself(void) {
 }
 
 static void test_into_each_other(void) {
-  /* Each of two moves is right without the other one: only one of them happens, and both directories can be reached. */
+  /* Each of two moves is right without the other one: only one of them happens, and both
+   * directories can be reached. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *a_in_b = hand_in("b", "a"), *b_in_a = hand_in("a", "b");
   make_two(hand, "a", "b");
@@ -48,7 +50,8 @@ static void lose_at_all(Hand *hand, guint types) {
 }
 
 static void test_into_one_that_moves(void) {
-  /* The first move was answered as uncertain, and is carried out later: the second one waits for that. */
+  /* The first move was answered as uncertain, and is carried out later: the second one waits for
+   * that. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *a_in_b = hand_in("b", "a"), *b_in_a = hand_in("a", "b");
   make_two(hand, "a", "b");
@@ -98,7 +101,8 @@ static guint64 make_any(Hand *hand, const char *key) {
 
 /* Does the value of this timestamp become that of `name` in the directory? */
 static gboolean takes(Hand *hand, guint64 dir, guint64 timestamp) {
-  g_autofree char *key = qfs_key_in(dir, "k"), *value = g_strdup_printf("%" G_GUINT64_FORMAT, timestamp);
+  g_autofree char *key = qfs_key_in(dir, "k"),
+                  *value = g_strdup_printf("%" G_GUINT64_FORMAT, timestamp);
   QfsRequest *request = hand_put_request(key, value);
   request->flags |= QFS_WRITE_TIMESTAMP;
   request->timestamp = timestamp;
@@ -129,8 +133,8 @@ static guint64 find_place(Hand *hand, const char *key) {
 }
 
 static void test_stays_deleted(void) {
-  /* What was deleted in a directory stays so for who comes with an older timestamp: also when the directory was removed and made
-   * again meanwhile, or was not there when it was deleted. */
+  /* What was deleted in a directory stays so for who comes with an older timestamp: also when the
+   * directory was removed and made again meanwhile, or was not there when it was deleted. */
   Hand *hand = hand_new(3, 3);
   const guint64 number = make_any(hand, "a");
   g_assert_true(takes(hand, number, 100));
@@ -149,7 +153,8 @@ static void test_stays_deleted(void) {
 }
 
 static void test_moved_away(void) {
-  /* Another directory got the name of one that was moved away, with all that was in it: what is older than that counts as deleted. */
+  /* Another directory got the name of one that was moved away, with all that was in it: what is
+   * older than that counts as deleted. */
   Hand *hand = hand_new(3, 3);
   const guint64 number = make_any(hand, "a");
   g_assert_true(takes(hand, number, 100));
@@ -165,7 +170,8 @@ static void test_moved_away(void) {
 }
 
 static void test_replaced(void) {
-  /* A directory takes the name of one that was removed, or is empty: what was deleted in that one stays so. */
+  /* A directory takes the name of one that was removed, or is empty: what was deleted in that one
+   * stays so. */
   Hand *hand = hand_new(3, 3);
   for (guint is_there = 0; is_there < 2; is_there++) {
     delete_at(hand, make_any(hand, "a"), 200);
@@ -180,7 +186,8 @@ static void test_replaced(void) {
 }
 
 static void test_place_stays(void) {
-  /* Something is deleted again in a directory that is not there: its number is kept as long as that is remembered. */
+  /* Something is deleted again in a directory that is not there: its number is kept as long as that
+   * is remembered. */
   Hand *hand = hand_new(3, 3);
   hand_kill(hand);
   hand->config.tombstone_grace_s = 100;
@@ -197,7 +204,8 @@ static void test_place_stays(void) {
 }
 
 static void test_late_times(void) {
-  /* What changes in a directory is noted there a second later: not in another one that has its name by then. */
+  /* What changes in a directory is noted there a second later: not in another one that has its name
+   * by then. */
   Hand *hand = hand_new(3, 3);
   make_two(hand, "a", "b");
   g_assert_cmpint(hand_rename(hand, "a", "c"), ==, QFS_OK);

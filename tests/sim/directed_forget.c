@@ -1,4 +1,5 @@
-/* directed_forget.c - rows that are removed, and late copies of what removes or brings them (tombstone_gc.c, remove_strays.c, rpc.c). */
+/* directed_forget.c - rows that are removed, and late copies of what removes or brings them
+ * (tombstone_gc.c, remove_strays.c, rpc.c). */
 #include "hand.h"
 
 static gboolean is_forgotten(Hand *hand, gconstpointer key) {
@@ -39,11 +40,14 @@ static gboolean is_asked_to_promise(Hand *hand, gconstpointer before) {
   return hand->sent[3][QFS_MESSAGE_PROMISE] > GPOINTER_TO_UINT(before);
 }
 
-static gboolean is_kept(Hand *hand, gconstpointer unused) { return hand->kept->len > 0; }
+static gboolean is_kept(Hand *hand, gconstpointer unused) {
+  return hand->kept->len > 0;
+}
 
 static void test_late_repeated_put(void) {
-  /* A put and a delete are on their way to node 3 while a view is decided: the one that says that rows which are no owner's
-   * were removed. They are sent again, and a copy of the put arrives when the delete is forgotten. */
+  /* A put and a delete are on their way to node 3 while a view is decided: the one that says that
+   * rows which are no owner's were removed. They are sent again, and a copy of the put arrives when
+   * the delete is forgotten. */
   Hand *hand = hand_new(3, 3);
   const QfsNodeSet all = qfs_set_all(3);
   hand_take_away(hand, 2);
@@ -78,8 +82,9 @@ static Hand *new_patient(guint nodes, guint replicas) {
   return hand;
 }
 
-/* Node 3 returns while node 4 has not been given the key: what is on its way there arrives when the key was deleted, and the
- * delete is forgotten. Then node 4 stands in once more, and is the last of those who hold the key: it stays deleted. */
+/* Node 3 returns while node 4 has not been given the key: what is on its way there arrives when the
+ * key was deleted, and the delete is forgotten. Then node 4 stands in once more, and is the last of
+ * those who hold the key: it stays deleted. */
 static void return_and_delete(Hand *hand, const char *key) {
   const QfsNodeSet all = qfs_set_all(7);
   hand->away = 0;
@@ -111,7 +116,8 @@ static gboolean was_given_to_4(Hand *hand, gconstpointer before) {
 }
 
 static void test_copy_lost_on_its_way(void) {
-  /* Node 4 is to take over from node 3, and the copies that it is given are lost on their way, again and again. */
+  /* Node 4 is to take over from node 3, and the copies that it is given are lost on their way,
+   * again and again. */
   Hand *hand = new_patient(7, 3);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2, 3), 3, 4);
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
@@ -128,8 +134,9 @@ static gboolean asked_3_to_remove(Hand *hand, gconstpointer before) {
 }
 
 static void test_late_removal(void) {
-  /* Node 3 stood in for node 1, and is to give the row up. It does not hear of that before node 1 is away again, and
-   * node 3 stands in for it once more, and is soon the only one who has the key. */
+  /* Node 3 stood in for node 1, and is to give the row up. It does not hear of that before node 1
+   * is away again, and node 3 stands in for it once more, and is soon the only one who has the
+   * key. */
   Hand *hand = new_patient(5, 2);
   const QfsNodeSet others = NODES(2, 3, 4, 5);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2), 1, 3);
@@ -156,8 +163,8 @@ static gboolean has_kind(Hand *hand, guint node, const char *key, QfsKind kind) 
 }
 
 static void test_leaver(void) {
-  /* The store becomes smaller. Node 5, which is above its nodes then, has a value that was deleted while it was away, until
-   * its replica is removed: the delete is remembered as long. */
+  /* The store becomes smaller. Node 5, which is above its nodes then, has a value that was deleted
+   * while it was away, until its replica is removed: the delete is remembered as long. */
   Hand *hand = hand_new(5, 3);
   const QfsNodeSet others = NODES(1, 2, 3, 4);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 5));
@@ -172,9 +179,11 @@ static void test_leaver(void) {
   qfs_coordinator_resize(hand->coordinator, 3, 3);
   QfsRequest *collect = qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL);
   hand_submit(hand, collect);
-  for (const gint64 until_us = hand->now_us + 60 * HAND_SECOND; hand_row(hand, 5, key) != NULL; hand_run(hand, 1000)) {
+  for (const gint64 until_us = hand->now_us + 60 * HAND_SECOND; hand_row(hand, 5, key) != NULL;
+       hand_run(hand, 1000)) {
     g_assert_cmpint(hand->now_us, <, until_us);
-    g_assert_true(has_kind(hand, 1, key, QFS_KIND_TOMBSTONE) && has_kind(hand, 2, key, QFS_KIND_TOMBSTONE));
+    g_assert_true(has_kind(hand, 1, key, QFS_KIND_TOMBSTONE) &&
+                  has_kind(hand, 2, key, QFS_KIND_TOMBSTONE));
   }
   hand_wait(hand, collect); /* it may have taken too long */
   forget(hand, key);
@@ -184,8 +193,10 @@ static void test_leaver(void) {
 void directed_forget_add(void) {
   g_test_add_func("/forget/not-before-who-leaves-the-store-is-gone", test_leaver);
   g_test_add_func("/forget/late-copy-of-a-put", test_late_put);
-  g_test_add_func("/forget/late-copy-of-a-put-that-was-repeated-for-a-view", test_late_repeated_put);
+  g_test_add_func("/forget/late-copy-of-a-put-that-was-repeated-for-a-view",
+                  test_late_repeated_put);
   g_test_add_func("/forget/late-removal-of-a-row", test_late_removal);
   g_test_add_func("/forget/lost-on-its-way-to-who-held-it-then", test_lost_on_its_way);
-  g_test_add_func("/forget/copy-lost-on-its-way-to-who-was-to-take-over", test_copy_lost_on_its_way);
+  g_test_add_func("/forget/copy-lost-on-its-way-to-who-was-to-take-over",
+                  test_copy_lost_on_its_way);
 }

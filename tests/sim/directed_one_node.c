@@ -1,5 +1,6 @@
-/* directed_one_node.c - what is wrong with one node's disk is that node's matter: whatever the store is at comes to its end,
- * everything goes on, and the node returns by itself when its disk is well.
+/* directed_one_node.c - what is wrong with one node's disk is that node's matter: whatever the
+ * store is at comes to its end, everything goes on, and the node returns by itself when its disk is
+ * well.
  *
  * Each step of the store is crossed with each fault of node 2, which begins with the step.
  */
@@ -7,9 +8,10 @@
 
 #define SICK 2
 #define OTHER 4 /* who comes, goes and is given up meanwhile */
-#define WRITES                                                                                                         \
-  (HAND_TYPE(PROMISE) | HAND_TYPE(VIEW) | HAND_TYPE(APPLY) | HAND_TYPE(CHUNKS) | HAND_TYPE(INTENT) | HAND_TYPE(COMMIT) |  \
-   HAND_TYPE(SYNC) | HAND_TYPE(REMOVE) | HAND_TYPE(WIPE) | HAND_TYPE(PURGE) | HAND_TYPE(REPAIR))
+#define WRITES                                                                                     \
+  (HAND_TYPE(PROMISE) | HAND_TYPE(VIEW) | HAND_TYPE(APPLY) | HAND_TYPE(CHUNKS) |                   \
+   HAND_TYPE(INTENT) | HAND_TYPE(COMMIT) | HAND_TYPE(SYNC) | HAND_TYPE(REMOVE) | HAND_TYPE(WIPE) | \
+   HAND_TYPE(PURGE) | HAND_TYPE(REPAIR))
 
 /* ---- faults ---- */
 
@@ -19,10 +21,18 @@ static void refuse(Hand *hand, guint types, QfsStatus refusal) {
   hand->refusal = refusal;
 }
 
-static void fill_up(Hand *hand) { refuse(hand, 0, QFS_NO_SPACE); }
-static void fill_to_the_last_byte(Hand *hand) { refuse(hand, WRITES, QFS_NO_SPACE); }
-static void fail_writes(Hand *hand) { refuse(hand, WRITES, QFS_IO); }
-static void hang(Hand *hand) { hand_lose(hand, SICK, HAND_ALL); }
+static void fill_up(Hand *hand) {
+  refuse(hand, 0, QFS_NO_SPACE);
+}
+static void fill_to_the_last_byte(Hand *hand) {
+  refuse(hand, WRITES, QFS_NO_SPACE);
+}
+static void fail_writes(Hand *hand) {
+  refuse(hand, WRITES, QFS_IO);
+}
+static void hang(Hand *hand) {
+  hand_lose(hand, SICK, HAND_ALL);
+}
 static void go_away(Hand *hand) {
   hand->away |= QFS_NODE_BIT(SICK);
   if (hand->coordinator != NULL)
@@ -34,8 +44,8 @@ static const struct {
   void (*begin)(Hand *hand);
   gboolean is_told; /* the node says what is wrong: nobody has to wait for it */
 } faults[] = {
-    {"little-room", fill_up, TRUE},     {"full", fill_to_the_last_byte, TRUE},
-    {"failing", fail_writes, TRUE},     {"hanging", hang, FALSE},
+    {"little-room", fill_up, TRUE}, {"full", fill_to_the_last_byte, TRUE},
+    {"failing", fail_writes, TRUE}, {"hanging", hang, FALSE},
     {"gone", go_away, TRUE},
 };
 
@@ -48,8 +58,12 @@ static void heal(Hand *hand) {
 
 /* ---- steps ---- */
 
-static gboolean is_serving(Hand *hand, gconstpointer unused) { return qfs_coordinator_is_serving(hand->coordinator); }
-static gboolean is_quiet(Hand *hand, gconstpointer unused) { return qfs_coordinator_is_quiet(hand->coordinator); }
+static gboolean is_serving(Hand *hand, gconstpointer unused) {
+  return qfs_coordinator_is_serving(hand->coordinator);
+}
+static gboolean is_quiet(Hand *hand, gconstpointer unused) {
+  return qfs_coordinator_is_quiet(hand->coordinator);
+}
 static gboolean is_with_other(Hand *hand, gconstpointer unused) {
   return qfs_set_has(qfs_coordinator_in_sync(hand->coordinator), OTHER);
 }
@@ -64,10 +78,13 @@ static void be_killed_at(Hand *hand, QfsRequest *request) {
   hand_lose(hand, SICK, 0);
 }
 
-static void be_killed_at_batch(Hand *hand) { be_killed_at(hand, hand_two_keys(QFS_REQUEST_RENAME, "from", "to")); }
+static void be_killed_at_batch(Hand *hand) {
+  be_killed_at(hand, hand_two_keys(QFS_REQUEST_RENAME, "from", "to"));
+}
 
 static void be_killed_at_chunks(Hand *hand) {
-  g_autofree char *large = g_strnfill(200000, 'l'), *key = hand_key(hand, "chunks", NODES(1, SICK, 3));
+  g_autofree char *large = g_strnfill(200000, 'l'),
+                  *key = hand_key(hand, "chunks", NODES(1, SICK, 3));
   be_killed_at(hand, hand_put_request(key, large));
 }
 
@@ -95,7 +112,9 @@ static void catch_up(Hand *hand) {
   hand_run_until(hand, is_with_other, NULL);
 }
 
-static void ask_node(Hand *hand, QfsNodeAction action) { g_assert_cmpint(hand_act(hand, OTHER, action), ==, QFS_OK); }
+static void ask_node(Hand *hand, QfsNodeAction action) {
+  g_assert_cmpint(hand_act(hand, OTHER, action), ==, QFS_OK);
+}
 
 static void evict(Hand *hand) {
   ask_node(hand, QFS_NODE_EVICT);
@@ -111,7 +130,9 @@ static void take_down(Hand *hand) {
   hand_run_until(hand, is_with_other, NULL);
 }
 
-static gboolean has_2_replicas(Hand *hand, gconstpointer unused) { return hand_meta(hand, 1).view.replicas == 2; }
+static gboolean has_2_replicas(Hand *hand, gconstpointer unused) {
+  return hand_meta(hand, 1).view.replicas == 2;
+}
 
 static void resize(Hand *hand) {
   qfs_coordinator_resize(hand->coordinator, 5, 2);
@@ -138,7 +159,9 @@ static void scrub(Hand *hand) {
   hand_run_until(hand, has_scrubbed_or_waits, NULL);
 }
 
-static void end_scrub(Hand *hand) { hand_run_until(hand, has_scrubbed, NULL); }
+static void end_scrub(Hand *hand) {
+  hand_run_until(hand, has_scrubbed, NULL);
+}
 
 static void move(Hand *hand) {
   g_assert_cmpint(hand_rename(hand, "from", "to"), ==, QFS_OK);
@@ -171,7 +194,7 @@ static const struct {
   const char *name;
   void (*prepare)(Hand *hand);
   void (*run)(Hand *hand);
-  gint64 limit_us; /* where the node says what is wrong; 0: none */
+  gint64 limit_us;         /* where the node says what is wrong; 0: none */
   void (*end)(Hand *hand); /* when its disk is well again */
 } steps[] = {
     {"start-after-a-batch", be_killed_at_batch, start, HAND_SECOND, NULL},
@@ -192,7 +215,8 @@ static const struct {
 
 static void check_values(Hand *hand, const char *large) {
   for (guint i = 0; i < 6; i++) {
-    g_autofree char *small_key = g_strdup_printf("small%u", i), *large_key = g_strdup_printf("large%u", i);
+    g_autofree char *small_key = g_strdup_printf("small%u", i),
+                    *large_key = g_strdup_printf("large%u", i);
     g_autofree char *small = hand_get(hand, small_key);
     g_assert_nonnull(small);
     hand_assert_value(hand, large_key, large);
@@ -200,12 +224,14 @@ static void check_values(Hand *hand, const char *large) {
 }
 
 static void cross(gconstpointer data) {
-  const guint step = GPOINTER_TO_UINT(data) / G_N_ELEMENTS(faults), fault = GPOINTER_TO_UINT(data) % G_N_ELEMENTS(faults);
+  const guint step = GPOINTER_TO_UINT(data) / G_N_ELEMENTS(faults),
+              fault = GPOINTER_TO_UINT(data) % G_N_ELEMENTS(faults);
   g_autofree char *large = g_strnfill(200000, 'l');
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "from", "moved"), ==, QFS_OK);
   for (guint i = 0; i < 6; i++) {
-    g_autofree char *small_key = g_strdup_printf("small%u", i), *large_key = g_strdup_printf("large%u", i);
+    g_autofree char *small_key = g_strdup_printf("small%u", i),
+                    *large_key = g_strdup_printf("large%u", i);
     g_assert_cmpint(hand_put(hand, small_key, "old"), ==, QFS_OK);
     g_assert_cmpint(hand_put(hand, large_key, large), ==, QFS_OK);
   }

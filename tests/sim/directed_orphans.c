@@ -1,7 +1,10 @@
-/* directed_orphans.c - lost directories are made anew for what is in them, deleted ones are not (lost_directories.c). */
+/* directed_orphans.c - lost directories are made anew for what is in them, deleted ones are not
+ * (lost_directories.c). */
 #include "hand.h"
 
-static gboolean is_compared(Hand *hand, gconstpointer unused) { return qfs_coordinator_scrubs(hand->coordinator) > 0; }
+static gboolean is_compared(Hand *hand, gconstpointer unused) {
+  return qfs_coordinator_scrubs(hand->coordinator) > 0;
+}
 
 static void lose_three(Hand *hand) {
   hand_settle(hand, qfs_set_all(5));
@@ -22,15 +25,19 @@ static char *below(Hand *hand, const char *dir, const char *name, QfsNodeSet own
 /* Is directory `dir`, which was made at that key once, in lost+found now? */
 static gboolean is_found(Hand *hand, const char *dir) {
   const guint64 place = hand_number_at(hand, "lost+found");
-  g_autofree char *name = qfs_dir_text(hand_number(dir)), *key = place != 0 ? qfs_key_in(place, name) : NULL;
+  g_autofree char *name = qfs_dir_text(hand_number(dir)),
+                  *key = place != 0 ? qfs_key_in(place, name) : NULL;
   return place != 0 && hand_number_at(hand, key) == hand_number(dir);
 }
 
 static void test_lost(void) {
-  /* Two directories, one in the other, were at the evicted nodes only; a file in the inner one was not. */
+  /* Two directories, one in the other, were at the evicted nodes only; a file in the inner one was
+   * not. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *outer = hand_key(hand, "outer", NODES(1, 2, 3)), *inner = below(hand, outer, "inner", NODES(1, 2, 3));
-  g_autofree char *file = below(hand, inner, "file", NODES(3, 4, 5)), *beside = below(hand, inner, "beside", NODES(3, 4, 5));
+  g_autofree char *outer = hand_key(hand, "outer", NODES(1, 2, 3)),
+                  *inner = below(hand, outer, "inner", NODES(1, 2, 3));
+  g_autofree char *file = below(hand, inner, "file", NODES(3, 4, 5)),
+                  *beside = below(hand, inner, "beside", NODES(3, 4, 5));
   g_assert_cmpint(hand_mkdir(hand, outer), ==, QFS_OK);
   g_assert_cmpint(hand_mkdir(hand, inner), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, file, "value"), ==, QFS_OK);
@@ -45,7 +52,8 @@ static void test_lost(void) {
 static void test_deleted(void) {
   /* What was in the directory was deleted, then the directory: neither comes back. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *dir = hand_key(hand, "dir", NODES(1, 2, 3)), *file = below(hand, dir, "file", NODES(3, 4, 5));
+  g_autofree char *dir = hand_key(hand, "dir", NODES(1, 2, 3)),
+                  *file = below(hand, dir, "file", NODES(3, 4, 5));
   g_assert_cmpint(hand_mkdir(hand, dir), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, file, "value"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, file), ==, QFS_OK);
@@ -62,7 +70,8 @@ static QfsRequest *make_for_children(const char *dir) {
   return request;
 }
 
-/* `change` takes the directory away; while that is under way the store is told to make it for what is in it. */
+/* `change` takes the directory away; while that is under way the store is told to make it for what
+ * is in it. */
 static void make_during(Hand *hand, const char *dir, QfsRequest *change) {
   QfsRequest *make = make_for_children(dir);
   hand_submit(hand, change);

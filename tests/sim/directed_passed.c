@@ -1,4 +1,5 @@
-/* directed_passed.c - a start serves the keys that are not blocked; what comes to light of these afterwards is void (partial_starts.c). */
+/* directed_passed.c - a start serves the keys that are not blocked; what comes to light of these
+ * afterwards is void (partial_starts.c). */
 #include "hand.h"
 
 /* Of what the request sends only node 4 gets any; then the daemon is killed. */
@@ -62,16 +63,23 @@ static void check_removed_directory(Return how) {
 }
 
 /* A file was made in a directory whose removal only node 4 has. */
-static void test_directory(void) { check_removed_directory(NEXT_LIFE); }
-static void test_directory_same_life(void) { check_removed_directory(SAME_LIFE); }
-static void test_directory_later(void) { check_removed_directory(LIFE_AFTER_NEXT); }
+static void test_directory(void) {
+  check_removed_directory(NEXT_LIFE);
+}
+static void test_directory_same_life(void) {
+  check_removed_directory(SAME_LIFE);
+}
+static void test_directory_later(void) {
+  check_removed_directory(LIFE_AFTER_NEXT);
+}
 
 static void test_condition(void) {
-  /* Node 4 has a version of the far future whose condition no longer holds: somebody else's compare-and-swap was
-   * acknowledged. */
+  /* Node 4 has a version of the far future whose condition no longer holds: somebody else's
+   * compare-and-swap was acknowledged. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
-  QfsRequest *first = hand_put_request(key, "old"), *hidden = hand_put_request(key, "hidden"), *swap = hand_put_request(key, "new");
+  QfsRequest *first = hand_put_request(key, "old"), *hidden = hand_put_request(key, "hidden"),
+             *swap = hand_put_request(key, "new");
   first->flags |= QFS_WRITE_TIMESTAMP;
   first->timestamp = 5;
   hidden->flags |= QFS_WRITE_TIMESTAMP | QFS_WRITE_IF_TIMESTAMP;
@@ -89,7 +97,8 @@ static void test_condition(void) {
 }
 
 static void test_exclusive(void) {
-  /* The same of a file that was made where a tombstone was: two made it, and each was to be the only one. */
+  /* The same of a file that was made where a tombstone was: two made it, and each was to be the
+   * only one. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   QfsRequest *hidden = hand_put_request(key, "hidden"), *other = hand_put_request(key, "other");
@@ -108,10 +117,11 @@ static void test_exclusive(void) {
 }
 
 static void test_batch(void) {
-  /* Only node 4 has the intent of a rename, of whose keys the former name was accounted for and the other was blocked. It is
-   * void as a whole, as the half of it at the former name would be. */
+  /* Only node 4 has the intent of a rename, of whose keys the former name was accounted for and the
+   * other was blocked. It is void as a whole, as the half of it at the former name would be. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)), *to = hand_key(hand, "to", NODES(1, 4, 5));
+  g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)),
+                  *to = hand_key(hand, "to", NODES(1, 4, 5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   leave_at_4(hand, hand_two_keys(QFS_REQUEST_RENAME, from, to));
@@ -151,10 +161,12 @@ static void test_blocked_counts(void) {
 }
 
 static void test_united(void) {
-  /* The start without node 4 accounted for everything. Then node 5 leaves, too, and the next start meets these two and not
-   * node 3: they are united with those who are left, and what only node 4 has stays void. */
+  /* The start without node 4 accounted for everything. Then node 5 leaves, too, and the next start
+   * meets these two and not node 3: they are united with those who are left, and what only node 4
+   * has stays void. */
   Hand *hand = hand_new(5, 3);
-  g_autofree char *dir = hand_key(hand, "dir", NODES(2, 3, 4)), *child = child_of(hand, dir, "child");
+  g_autofree char *dir = hand_key(hand, "dir", NODES(2, 3, 4)),
+                  *child = child_of(hand, dir, "child");
   g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   leave_at_4(hand, hand_rmdir_request(dir));
@@ -177,7 +189,9 @@ static void test_united(void) {
   hand_free(hand);
 }
 
-static gboolean is_with_4(Hand *hand, gconstpointer unused) { return !hand_is_without(hand, GUINT_TO_POINTER(4)); }
+static gboolean is_with_4(Hand *hand, gconstpointer unused) {
+  return !hand_is_without(hand, GUINT_TO_POINTER(4));
+}
 
 static gboolean is_compared(Hand *hand, gconstpointer times) {
   return hand->sent[4][QFS_MESSAGE_SCAN_RECORDS] > GPOINTER_TO_UINT(times);
@@ -191,8 +205,8 @@ static void check_copies(Hand *hand, const char *key, QfsNodeSet at) {
   hand_assert_value(hand, key, "old");
 }
 
-/* Nodes 1 and 5 go on with what they and nodes 2 and 3 have. Of the owners, nodes 2 to 4, node 4 is the first to be in sync
- * again, though its disk was slow and the start did not wait for it. */
+/* Nodes 1 and 5 go on with what they and nodes 2 and 3 have. Of the owners, nodes 2 to 4, node 4 is
+ * the first to be in sync again, though its disk was slow and the start did not wait for it. */
 static void return_of_4_before_2_and_3(Hand *hand) {
   hand->away = 0;
   hand_lose(hand, 4, HAND_TYPE(HELLO));
@@ -207,7 +221,8 @@ static void return_of_4_before_2_and_3(Hand *hand) {
 }
 
 static void test_first_to_return(void) {
-  /* Nodes 2 and 3 missed the value. Only node 4 has a later one, which was never acknowledged: nodes 1 and 5 know better. */
+  /* Nodes 2 and 3 missed the value. Only node 4 has a later one, which was never acknowledged:
+   * nodes 1 and 5 know better. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   hand_take_away(hand, 2);
@@ -220,8 +235,8 @@ static void test_first_to_return(void) {
 }
 
 static void test_nobody_can_tell(void) {
-  /* The same of a file that is new: nobody can tell until an owner is in sync, so node 4 does not wait for that; and in
-   * the end all owners have the file, or none. */
+  /* The same of a file that is new: nobody can tell until an owner is in sync, so node 4 does not
+   * wait for that; and in the end all owners have the file, or none. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   hand_take_away(hand, 2);
@@ -235,7 +250,8 @@ static void test_nobody_can_tell(void) {
 }
 
 static void test_silent_owner(void) {
-  /* Node 4 returns with such a value while the only other owner that is left gives no answer: it is asked again. */
+  /* Node 4 returns with such a value while the only other owner that is left gives no answer: it is
+   * asked again. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);

@@ -1,10 +1,12 @@
-/* directed_rest.c - nodes that are lost while the daemon is not there: what was settled is available whoever is missing, and
- * what was not is never taken for older than it is (rest.c). */
+/* directed_rest.c - nodes that are lost while the daemon is not there: what was settled is
+ * available whoever is missing, and what was not is never taken for older than it is (rest.c). */
 #include "hand.h"
 
 #define N_KEYS 20
 
-static char *some_key(guint i) { return g_strdup_printf("key%u", i); }
+static char *some_key(guint i) {
+  return g_strdup_printf("key%u", i);
+}
 
 static void put_all(Hand *hand, const char *value) {
   for (guint i = 0; i < N_KEYS; i++) {
@@ -22,7 +24,9 @@ static void assert_all(Hand *hand, const char *value) {
 
 typedef enum { CLEAN, KILLED, POWER, WAYS } Way;
 
-static gboolean is_closed(Hand *hand, gconstpointer unused) { return qfs_coordinator_is_quiet(hand->coordinator); }
+static gboolean is_closed(Hand *hand, gconstpointer unused) {
+  return qfs_coordinator_is_quiet(hand->coordinator);
+}
 
 static void end(Hand *hand, Way way) {
   if (way == CLEAN) {
@@ -62,11 +66,16 @@ static void check_losses(guint nodes, guint replicas, guint lost) {
     }
 }
 
-static void test_two_of_five(void) { check_losses(5, 3, 2); }
-static void test_three_of_seven(void) { check_losses(7, 4, 3); }
+static void test_two_of_five(void) {
+  check_losses(5, 3, 2);
+}
+static void test_three_of_seven(void) {
+  check_losses(7, 4, 3);
+}
 
 /* From here on all others lose these requests; before that there was a rest. */
-static Hand *only_for(guint nodes, guint replicas, guint reached, const char *key, guint others_lose) {
+static Hand *only_for(guint nodes, guint replicas, guint reached, const char *key,
+                      guint others_lose) {
   Hand *hand = hand_new(nodes, replicas);
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(nodes));
@@ -98,7 +107,8 @@ static char *key_of_first(guint nodes, QfsNodeSet owners) {
 }
 
 static void test_write_after_rest(void) {
-  /* Acknowledged by nodes 1 and 2 after a rest, and not settled: a start without them knows that there may be something. */
+  /* Acknowledged by nodes 1 and 2 after a rest, and not settled: a start without them knows that
+   * there may be something. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 3));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY));
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
@@ -124,7 +134,8 @@ static void test_not_before_others_know(void) {
 }
 
 static void test_synced_after_rest(void) {
-  /* fsync(2) after a rest: what nodes 1 and 2 have on stable storage is not forgotten by a loss of power at the others. */
+  /* fsync(2) after a rest: what nodes 1 and 2 have on stable storage is not forgotten by a loss of
+   * power at the others. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 3));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY) | HAND_TYPE(SYNC));
@@ -135,7 +146,9 @@ static void test_synced_after_rest(void) {
   end_with_all(hand, key);
 }
 
-static gboolean is_member(Hand *hand, gconstpointer node) { return !hand_is_without(hand, node); }
+static gboolean is_member(Hand *hand, gconstpointer node) {
+  return !hand_is_without(hand, node);
+}
 
 static void replace(Hand *hand, guint node) {
   const QfsNodeSet away = hand->away;
@@ -146,8 +159,8 @@ static void replace(Hand *hand, guint node) {
 }
 
 static void test_replaced_after_rest(void) {
-  /* Nodes 1 to 3 were told that a rest has ended, and 1 and 2 have what was written. Node 3 is replaced, and is not told so
-   * again: it knows it by the view. */
+  /* Nodes 1 to 3 were told that a rest has ended, and 1 and 2 have what was written. Node 3 is
+   * replaced, and is not told so again: it knows it by the view. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 4));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY) | HAND_TYPE(WAKE));
   hand_lose(hand, 3, 0);

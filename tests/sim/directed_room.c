@@ -1,5 +1,5 @@
-/* directed_room.c - disks that fill up where nobody can take the place of who is on them (disk_space.c): writes end with
- * QFS_NO_SPACE, deletes go on, and so does a start. */
+/* directed_room.c - disks that fill up where nobody can take the place of who is on them
+ * (disk_space.c): writes end with QFS_NO_SPACE, deletes go on, and so does a start. */
 #include "cluster/replicas/replication/replicated_write.h"
 #include "hand.h"
 
@@ -17,13 +17,14 @@ static Hand *hand_new_of_three(void) {
 }
 
 static void test_one_full(void) {
-  /* Two nodes are away and the disk of a third is full: two of the three holders would acknowledge everything. But the third
-   * would owe it, and can't be done without. */
+  /* Two nodes are away and the disk of a third is full: two of the three holders would acknowledge
+   * everything. But the third would owe it, and can't be done without. */
   Hand *hand = hand_new_of_three();
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "old", value), ==, QFS_OK);
   hand->node[3].disk->free_bytes = FOR_WHAT_IS_OWED;
-  const QfsStatus first = hand_put(hand, "first", value); /* that the disk is full need not be known yet */
+  /* that the disk is full need not be known yet */
+  const QfsStatus first = hand_put(hand, "first", value);
   g_assert_true(first == QFS_OK || first == QFS_NO_SPACE);
   g_assert_cmpint(hand_put(hand, "second", value), ==, QFS_NO_SPACE);
   g_assert_cmpint(hand_put(hand, "short", "value"), ==, QFS_NO_SPACE);
@@ -41,7 +42,8 @@ static void test_one_full(void) {
 }
 
 static void test_garbage(void) {
-  /* All disks are full, and a value is deleted. What is written then waits until its chunks are gone. */
+  /* All disks are full, and a value is deleted. What is written then waits until its chunks are
+   * gone. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "old", value), ==, QFS_OK);
@@ -60,7 +62,8 @@ static void test_garbage(void) {
 }
 
 static void test_delete(void) {
-  /* A node that can't be done without refuses so much that nothing more is sent: but a delete is, which ends that. */
+  /* A node that can't be done without refuses so much that nothing more is sent: but a delete is,
+   * which ends that. */
   Hand *hand = hand_new_of_three();
   g_autofree char *value = g_strnfill(1 << 20, 'v');
   hand->full = NODES(3);

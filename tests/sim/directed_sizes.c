@@ -1,16 +1,19 @@
-/* directed_sizes.c - the store has other N or K since a node was away (resize.c, recovery.c, catchup.c). */
+/* directed_sizes.c - the store has other N or K since a node was away (resize.c, recovery.c,
+ * catchup.c). */
 #include "hand.h"
 
 static gboolean are_3_left(Hand *hand, gconstpointer unused) {
-  return qfs_coordinator_nodes(hand->coordinator) == 3 && !hand_meta(hand, 4).has_view && !hand_meta(hand, 5).has_view &&
-         qfs_coordinator_is_quiet(hand->coordinator);
+  return qfs_coordinator_nodes(hand->coordinator) == 3 && !hand_meta(hand, 4).has_view &&
+         !hand_meta(hand, 5).has_view && qfs_coordinator_is_quiet(hand->coordinator);
 }
 
-static gboolean is_serving(Hand *hand, gconstpointer unused) { return qfs_coordinator_is_serving(hand->coordinator); }
+static gboolean is_serving(Hand *hand, gconstpointer unused) {
+  return qfs_coordinator_is_serving(hand->coordinator);
+}
 
 static void test_straggler_first(void) {
-  /* Node 2 was away since the store had five nodes, and is the first to answer a start that knows of three. The others are
-   * waited for. */
+  /* Node 2 was away since the store had five nodes, and is the first to answer a start that knows
+   * of three. The others are waited for. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
@@ -36,7 +39,9 @@ static void test_straggler_first(void) {
   hand_free(hand);
 }
 
-static gboolean has_3_replicas(Hand *hand, gconstpointer unused) { return hand_meta(hand, 1).view.replicas == 3; }
+static gboolean has_3_replicas(Hand *hand, gconstpointer unused) {
+  return hand_meta(hand, 1).view.replicas == 3;
+}
 
 static gboolean is_with_3(Hand *hand, gconstpointer unused) {
   return qfs_set_has(qfs_coordinator_in_sync(hand->coordinator), 3);
@@ -53,8 +58,9 @@ static void leave(Hand *hand, guint node, QfsNodeSet others) {
 }
 
 static void test_other_replicas(void) {
-  /* The store has more replicas since node 3 left: it must hold keys that it never had. It returns when those that are left
-   * in sync are too few to be whole from, and others are on their way back, too. */
+  /* The store has more replicas since node 3 left: it must hold keys that it never had. It returns
+   * when those that are left in sync are too few to be whole from, and others are on their way
+   * back, too. */
   Hand *hand = hand_new(7, 2);
   const QfsNodeSet others = NODES(1, 2, 4, 5, 6, 7);
   leave(hand, 3, others);
@@ -75,15 +81,17 @@ static void test_other_replicas(void) {
   hand_free(hand);
 }
 
-static gboolean has_1_replica(Hand *hand, gconstpointer unused) { return hand_meta(hand, 2).view.replicas == 1; }
+static gboolean has_1_replica(Hand *hand, gconstpointer unused) {
+  return hand_meta(hand, 2).view.replicas == 1;
+}
 
 static gboolean asked_2_for_chunks(Hand *hand, gconstpointer before) {
   return hand->sent[2][QFS_MESSAGE_SCAN_CHUNKS] > GPOINTER_TO_UINT(before);
 }
 
 static void test_more_again(void) {
-  /* One replica is to do, and then three again. Node 2, whose disk hangs, was asked for rows that it does not own any more:
-   * it is given them once more, and does not lose them by its answer. */
+  /* One replica is to do, and then three again. Node 2, whose disk hangs, was asked for rows that
+   * it does not own any more: it is given them once more, and does not lose them by its answer. */
   Hand *hand = hand_new(3, 3);
   hand->replicas = 1;
   g_autofree char *key = hand_key(hand, "key", NODES(1)), *value = g_strnfill(200000, 'v');
@@ -92,7 +100,8 @@ static void test_more_again(void) {
   qfs_coordinator_resize(hand->coordinator, 3, 1);
   hand_run_until(hand, has_1_replica, NULL);
   hand_stall(hand, 2, 2 * HAND_SECOND);
-  hand_run_until(hand, asked_2_for_chunks, GUINT_TO_POINTER(hand->sent[2][QFS_MESSAGE_SCAN_CHUNKS]));
+  hand_run_until(hand, asked_2_for_chunks,
+                 GUINT_TO_POINTER(hand->sent[2][QFS_MESSAGE_SCAN_CHUNKS]));
   qfs_coordinator_resize(hand->coordinator, 3, 3);
   hand_run_until(hand, has_3_replicas, NULL);
   hand_settle(hand, qfs_set_all(3));
@@ -109,8 +118,8 @@ static gboolean asked_1_to_sync(Hand *hand, gconstpointer before) {
 }
 
 static void test_failure_at_the_end(void) {
-  /* More replicas: all copies are made, but not on stable storage everywhere, when a node fails. The move begins anew,
-   * without it, and comes to its end: then any two more may fail. */
+  /* More replicas: all copies are made, but not on stable storage everywhere, when a node fails.
+   * The move begins anew, without it, and comes to its end: then any two more may fail. */
   Hand *hand = hand_new(7, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);

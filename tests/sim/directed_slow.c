@@ -1,4 +1,5 @@
-/* directed_slow.c - disks that hang, and nodes that are away: who is waited for and who not (liveness.c). */
+/* directed_slow.c - disks that hang, and nodes that are away: who is waited for and who not
+ * (liveness.c). */
 #include "hand.h"
 
 #define MS 1000
@@ -61,20 +62,22 @@ static void test_two(void) {
 }
 
 static void test_unsettled(void) {
-  /* The newest version is at one node that is quick, and not known to be at another: who reads it while the slow ones are given
-   * up waits for those who take over from them. */
+  /* The newest version is at one node that is quick, and not known to be at another: who reads it
+   * while the slow ones are given up waits for those who take over from them. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
   stall(hand, 4, 5, 20 * HAND_SECOND);
-  for (const gint64 end_us = hand->now_us + 5 * HAND_SECOND; hand->now_us < end_us; hand_run(hand, MS / 10))
+  for (const gint64 end_us = hand->now_us + 5 * HAND_SECOND; hand->now_us < end_us;
+       hand_run(hand, MS / 10))
     hand_assert_value(hand, key, "new");
   hand_settle(hand, qfs_set_all(5));
   hand_free(hand);
 }
 
 static void test_all(void) {
-  /* Whoever writes waits for as long as all disks hang, also many times the timeout; nobody is given up for that. */
+  /* Whoever writes waits for as long as all disks hang, also many times the timeout; nobody is
+   * given up for that. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 1, 5, 30 * HAND_SECOND);
@@ -93,7 +96,8 @@ static void test_all(void) {
 }
 
 static void test_needed_again(void) {
-  /* Nodes 4 and 5 were given up for their disks, and then a third one ends: what needs them waits until they are back. */
+  /* Nodes 4 and 5 were given up for their disks, and then a third one ends: what needs them waits
+   * until they are back. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 4, 5, 15 * HAND_SECOND);
@@ -105,8 +109,9 @@ static void test_needed_again(void) {
 }
 
 static void test_too_few_in_sync(void) {
-  /* All three nodes hold each key. Node 1 was given up for its disk. When it is back, node 2 is given up for its own, and node 1
-   * hangs once more before it has caught up: node 3 alone is no quorum of any key, though 1 and 3 are a majority. */
+  /* All three nodes hold each key. Node 1 was given up for its disk. When it is back, node 2 is
+   * given up for its own, and node 1 hangs once more before it has caught up: node 3 alone is no
+   * quorum of any key, though 1 and 3 are a majority. */
   for (guint later = 0; later <= 1; later++) {
     Hand *hand = hand_new(3, 3);
     g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
@@ -130,11 +135,13 @@ static void test_too_few_in_sync(void) {
   }
 }
 
-static gboolean is_open(Hand *hand, gconstpointer node) { return hand->node[GPOINTER_TO_UINT(node)].node != NULL; }
+static gboolean is_open(Hand *hand, gconstpointer node) {
+  return hand->node[GPOINTER_TO_UINT(node)].node != NULL;
+}
 
 static void test_too_few_beside_joiner(void) {
-  /* The same when node 1 was down, and is catching up: with node 3 it is a majority, but it does not count for any key yet. Who
-   * writes waits for one of the others. */
+  /* The same when node 1 was down, and is catching up: with node 3 it is a majority, but it does
+   * not count for any key yet. Who writes waits for one of the others. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -151,8 +158,9 @@ static void test_too_few_beside_joiner(void) {
 }
 
 static void test_needed_for_majority(void) {
-  /* Four of seven nodes are there. One of them was given up for its disk, and hangs again before it has caught up: three hold every
-   * key and are a quorum of each, but no majority that could decide to go on without the others. */
+  /* Four of seven nodes are there. One of them was given up for its disk, and hangs again before it
+   * has caught up: three hold every key and are a quorum of each, but no majority that could decide
+   * to go on without the others. */
   Hand *hand = hand_new(7, 5);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(7));
@@ -175,7 +183,8 @@ static gint64 rename_takes_us(Hand *hand, guint n, QfsStatus wanted) {
   const gint64 before_us = hand->now_us;
   g_autoptr(GPtrArray) requests = g_ptr_array_new();
   for (guint i = 0; i < n; i++) {
-    g_ptr_array_add(requests, hand_two_keys(QFS_REQUEST_RENAME, i % 2 ? "there" : "key", i % 2 ? "key" : "there"));
+    g_ptr_array_add(requests, hand_two_keys(QFS_REQUEST_RENAME, i % 2 ? "there" : "key",
+                                            i % 2 ? "key" : "there"));
     hand_submit(hand, requests->pdata[i]);
   }
   for (guint i = 0; i < n; i++)
@@ -184,8 +193,8 @@ static gint64 rename_takes_us(Hand *hand, guint n, QfsStatus wanted) {
 }
 
 static void test_turns(void) {
-  /* No node takes long for anything, and thirty renames wait for one another, longer than a request may take: that is no node's
-   * absence. */
+  /* No node takes long for anything, and thirty renames wait for one another, longer than a request
+   * may take: that is no node's absence. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
@@ -197,8 +206,9 @@ static void test_turns(void) {
 }
 
 static void test_learns_from_nobody(void) {
-  /* Nodes 2 and 3 were given up for their disks. Then nodes 1 and 4, which have what these missed, are cut off: without them
-   * nobody comes back, however quick the disks are, and so nobody waits for that. */
+  /* Nodes 2 and 3 were given up for their disks. Then nodes 1 and 4, which have what these missed,
+   * are cut off: without them nobody comes back, however quick the disks are, and so nobody waits
+   * for that. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 2, 3, 5 * HAND_SECOND);
@@ -212,8 +222,8 @@ static void test_learns_from_nobody(void) {
 }
 
 static void test_slow_view(void) {
-  /* Two are cut off, and each of the two rounds of the view without them takes nearly as long as a node may be silent: the
-   * write outlasts its deadline. */
+  /* Two are cut off, and each of the two rounds of the view without them takes nearly as long as a
+   * node may be silent: the write outlasts its deadline. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   lose_all(hand, 4, 5);
@@ -226,8 +236,8 @@ static void test_slow_view(void) {
 }
 
 static void test_no_majority(void) {
-  /* Three of five are cut off: the clock ends what was sent, and what comes when it is known ends at once. That the disk of
-   * a fourth one hangs changes nothing. */
+  /* Three of five are cut off: the clock ends what was sent, and what comes when it is known ends
+   * at once. That the disk of a fourth one hangs changes nothing. */
   for (guint hangs = 0; hangs <= 1; hangs++) {
     g_autofree char *key = NULL;
     Hand *hand = hand_with(&key);
@@ -242,10 +252,13 @@ static void test_no_majority(void) {
   }
 }
 
-static gboolean was_asked(Hand *hand, gconstpointer unused) { return hand->sent[3][QFS_MESSAGE_PROMISE] > 1; }
+static gboolean was_asked(Hand *hand, gconstpointer unused) {
+  return hand->sent[3][QFS_MESSAGE_PROMISE] > 1;
+}
 
 static void test_stuck_view(void) {
-  /* The third is cut off, too, when the view begins: nobody answers any more, and nobody is waited for. */
+  /* The third is cut off, too, when the view begins: nobody answers any more, and nobody is waited
+   * for. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   lose_all(hand, 4, 5);

@@ -1,4 +1,5 @@
-/* directed_starts.c - what a start decides about what it finds, and which nodes the next one meets (recovery.c, degraded_start.c). */
+/* directed_starts.c - what a start decides about what it finds, and which nodes the next one meets
+ * (recovery.c, degraded_start.c). */
 #include "hand.h"
 
 #include <string.h>
@@ -24,7 +25,8 @@ static void leave_and_join(Hand *hand, guint node, QfsNodeSet others) {
     hand_run(hand, 1000);
 }
 
-/* Node 1 is left alone with the intent of a rename and its half of it: it was catching up then, and the others lost it. */
+/* Node 1 is left alone with the intent of a rename and its half of it: it was catching up then, and
+ * the others lost it. */
 static void leave_half_at_1(Hand *hand, const char *from, const char *to) {
   const QfsNodeSet others = qfs_set_all(hand->nodes) & ~QFS_NODE_BIT(1);
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
@@ -49,8 +51,8 @@ static void cut_off_while_undoing(Hand *hand, const char *from, const char *to) 
 }
 
 static void test_abandoned_while_blocked(void) {
-  /* A start meets node 1 and does without its batch; it can't say so for good, because three nodes are missing. It is cut
-   * off while node 1 catches up, and the next one meets the same. */
+  /* A start meets node 1 and does without its batch; it can't say so for good, because three nodes
+   * are missing. It is cut off while node 1 catches up, and the next one meets the same. */
   Hand *hand = hand_new(7, 5);
   g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3, 4, 5));
   g_autofree char *to = hand_key(hand, "to", NODES(2, 3, 4, 5, 6));
@@ -65,8 +67,8 @@ static void test_abandoned_while_blocked(void) {
   hand_free(hand);
 }
 
-/* Nodes 2 and 1 have left S, and are told what the others do; then "second", a name of a file, is removed. Node 1 is told of
- * that, and carries nothing out. */
+/* Nodes 2 and 1 have left S, and are told what the others do; then "second", a name of a file, is
+ * removed. Node 1 is told of that, and carries nothing out. */
 static Hand *leave_intent_at_1(void) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "file", "value"), ==, QFS_OK);
@@ -101,7 +103,8 @@ static void lose_all_in_sync(Hand *hand, const char *new_name) {
 }
 
 static void test_abandoned_at_straggler(void) {
-  /* The others lost the batch, and the life without node 1 did without it. Node 1 does not bring it back. */
+  /* The others lost the batch, and the life without node 1 did without it. Node 1 does not bring it
+   * back. */
   Hand *hand = leave_intent_at_1();
   hand_lose_power(hand, QFS_NODE_BIT(1));
   lose_all_in_sync(hand, "third");
@@ -123,8 +126,9 @@ static void test_carried_out_before_straggler(void) {
 }
 
 static void test_abandoned_then_united(void) {
-  /* A start does without the batch of node 1, and is cut off before what node 1 has done of it is undone. The next one has
-   * to unite it with others, as nodes were given up, and takes whatever it finds: but not half of the batch. */
+  /* A start does without the batch of node 1, and is cut off before what node 1 has done of it is
+   * undone. The next one has to unite it with others, as nodes were given up, and takes whatever it
+   * finds: but not half of the batch. */
   Hand *hand = hand_new(7, 5);
   g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3, 4, 5));
   g_autofree char *to = hand_key(hand, "to", NODES(2, 3, 4, 5, 6));
@@ -158,8 +162,8 @@ static gboolean has_mark(Hand *hand, gconstpointer mark) {
 }
 
 static void test_overtaken_intent(void) {
-  /* Node 3 still has the intent of a rename. That was carried out, and what it made is overwritten, and settled: a start
-   * writes nothing of it. */
+  /* Node 3 still has the intent of a rename. That was carried out, and what it made is overwritten,
+   * and settled: a start writes nothing of it. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "from", "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -186,8 +190,8 @@ static void test_overtaken_intent(void) {
 }
 
 static void test_void_version(void) {
-  /* Only node 3 has a version, and a start does without it; nothing is written. The next one meets node 3, and not one of
-   * the two that went on: what was read since stays so. */
+  /* Only node 3 has a version, and a start does without it; nothing is written. The next one meets
+   * node 3, and not one of the two that went on: what was read since stays so. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -211,10 +215,11 @@ static gboolean is_gone_at_2(Hand *hand, gconstpointer key) {
 }
 
 static void test_rolled_forward_by_half(void) {
-  /* Only node 1 has the intent. A start is cut off when it has written one half of the batch, and the next one does not
-   * meet node 1. */
+  /* Only node 1 has the intent. A start is cut off when it has written one half of the batch, and
+   * the next one does not meet node 1. */
   Hand *hand = hand_new(6, 3);
-  g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)), *to = hand_key(hand, "to", NODES(1, 5, 6));
+  g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)),
+                  *to = hand_key(hand, "to", NODES(1, 5, 6));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(6));
   for (guint i = 2; i <= 6; i++)
@@ -262,8 +267,8 @@ static void assert_some(Hand *hand, const char *value) {
 }
 
 static void test_view_by_few(void) {
-  /* Coordinators die while they propose a view, which two nodes promised. The next one meets the other three, and what
-   * it acknowledges is the newest, whoever is met after that. */
+  /* Coordinators die while they propose a view, which two nodes promised. The next one meets the
+   * other three, and what it acknowledges is the newest, whoever is met after that. */
   Hand *hand = hand_new(5, 3);
   put_some(hand, "old");
   hand_settle(hand, qfs_set_all(5));
@@ -321,7 +326,9 @@ static void test_found_is_completed(void) {
   hand_free(hand);
 }
 
-static gboolean is_told_at_1(Hand *hand, gconstpointer mark) { return hand_meta(hand, 1).settled >= *(const guint64 *)mark; }
+static gboolean is_told_at_1(Hand *hand, gconstpointer mark) {
+  return hand_meta(hand, 1).settled >= *(const guint64 *)mark;
+}
 
 static gboolean are_marked(Hand *hand, gconstpointer mark) {
   for (guint i = 1; i <= 5; i++)
@@ -335,8 +342,8 @@ static void lose_at_2_to_5(Hand *hand, guint types) {
     hand_lose(hand, i, types);
 }
 
-/* A store of five nodes, not running, whose node 1 alone is told that all up to *out_mark is settled; node 4 was catching
- * up, and has a lower mark. */
+/* A store of five nodes, not running, whose node 1 alone is told that all up to *out_mark is
+ * settled; node 4 was catching up, and has a lower mark. */
 static Hand *new_told_at_1(guint64 *out_mark) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "first", "x"), ==, QFS_OK);
@@ -354,8 +361,9 @@ static Hand *new_told_at_1(guint64 *out_mark) {
 }
 
 static void test_marks_follow(void) {
-  /* Only node 1 is told what is settled. A life without it takes in node 4, which has all of that by other numbers, and then
-   * node 1. To the life after that node 4 does not look like an older copy. */
+  /* Only node 1 is told what is settled. A life without it takes in node 4, which has all of that
+   * by other numbers, and then node 1. To the life after that node 4 does not look like an older
+   * copy. */
   guint64 mark;
   Hand *hand = new_told_at_1(&mark);
   hand->away = QFS_NODE_BIT(1);
@@ -385,8 +393,9 @@ static gboolean are_told_of(Hand *hand, gconstpointer in_sync) {
 }
 
 static void test_unseen_view(void) {
-  /* Only node 1 is told what is settled. A life that began without it takes it in, and node 4, to which that view never
-   * comes. The next one goes by it, does without node 4, and takes it in again: it is no older copy. */
+  /* Only node 1 is told what is settled. A life that began without it takes it in, and node 4, to
+   * which that view never comes. The next one goes by it, does without node 4, and takes it in
+   * again: it is no older copy. */
   guint64 mark;
   Hand *hand = new_told_at_1(&mark);
   hand->away = NODES(1, 4);
@@ -413,11 +422,13 @@ static void test_unseen_view(void) {
   hand_free(hand);
 }
 
-static gboolean has_3_nodes(Hand *hand, gconstpointer unused) { return qfs_coordinator_nodes(hand->coordinator) == 3; }
+static gboolean has_3_nodes(Hand *hand, gconstpointer unused) {
+  return qfs_coordinator_nodes(hand->coordinator) == 3;
+}
 
 static void test_fewer_nodes(void) {
-  /* The store has three nodes now, and two of them fail before that is proven to all. Those that go are still needed: a
-   * majority of the five must agree that there are three. */
+  /* The store has three nodes now, and two of them fail before that is proven to all. Those that go
+   * are still needed: a majority of the five must agree that there are three. */
   Hand *hand = hand_new(5, 3);
   put_some(hand, "value");
   hand_settle(hand, qfs_set_all(5));
@@ -447,9 +458,11 @@ void directed_starts_add(void) {
   g_test_add_func("/starts/version-that-a-start-did-without", test_void_version);
   g_test_add_func("/starts/batch-rolled-forward-by-half", test_rolled_forward_by_half);
   g_test_add_func("/starts/view-that-few-promised", test_view_by_few);
-  g_test_add_func("/starts/batch-that-was-carried-out-without-the-last-who-are-left", test_carried_out_before_straggler);
+  g_test_add_func("/starts/batch-that-was-carried-out-without-the-last-who-are-left",
+                  test_carried_out_before_straggler);
   g_test_add_func("/starts/abandoned-batch-at-the-last-who-are-left", test_abandoned_at_straggler);
-  g_test_add_func("/starts/abandoned-batch-stays-so-while-keys-are-blocked", test_abandoned_while_blocked);
+  g_test_add_func("/starts/abandoned-batch-stays-so-while-keys-are-blocked",
+                  test_abandoned_while_blocked);
   g_test_add_func("/starts/abandoned-batch-before-nodes-are-united", test_abandoned_then_united);
   g_test_add_func("/starts/intent-that-was-overtaken", test_overtaken_intent);
 }

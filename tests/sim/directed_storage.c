@@ -1,4 +1,5 @@
-/* directed_storage.c - scenarios of one replica on SQLite, over files that fail and lose power (sim_vfs.h). */
+/* directed_storage.c - scenarios of one replica on SQLite, over files that fail and lose power
+ * (sim_vfs.h). */
 #include "hand.h"
 #include "sim_vfs.h"
 
@@ -55,7 +56,8 @@ static gboolean put(Disk *disk, const char *key, guint64 timestamp, gboolean dur
   record->timestamp = record->seq = timestamp;
   record->kind = QFS_KIND_VALUE;
   QfsApplyResult result;
-  const gboolean ok = ops->begin(disk->replica, NULL) && ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
+  const gboolean ok = ops->begin(disk->replica, NULL) &&
+                      ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
                       ops->commit(disk->replica, durable, NULL);
   if (!ok)
     ops->rollback(disk->replica);
@@ -70,8 +72,9 @@ static guint64 version(Disk *disk, const char *key) {
 }
 
 static void test_failed_sync(void) {
-  /* A sync fails: the kernel has dropped some of what it was to bring to the disk, which later syncs do not bring, while it
-   * still shows it. Whoever opens the replica afterwards and commits durably has promised all that he could see. */
+  /* A sync fails: the kernel has dropped some of what it was to bring to the disk, which later
+   * syncs do not bring, while it still shows it. Whoever opens the replica afterwards and commits
+   * durably has promised all that he could see. */
   guint n_failed = 0;
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     Disk disk;
@@ -101,7 +104,8 @@ static void test_failed_sync(void) {
 }
 
 static void test_beginning(void) {
-  /* The power fails: what is left is a beginning of what was committed, with all that was durable, wherever it was. */
+  /* The power fails: what is left is a beginning of what was committed, with all that was durable,
+   * wherever it was. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     Disk disk;
     disk_begin(&disk, seed);
@@ -109,7 +113,8 @@ static void test_beginning(void) {
       g_assert_true(put(&disk, i % 2 ? "odd" : "even", i, i == 20 + seed % 20));
     disk_kill(&disk);
     disk_open(&disk);
-    g_assert_cmpuint(version(&disk, "even"), ==, 60); /* the death of the process alone loses nothing */
+    /* the death of the process alone loses nothing */
+    g_assert_cmpuint(version(&disk, "even"), ==, 60);
     for (guint64 i = 61; i <= 70; i++)
       g_assert_true(put(&disk, i % 2 ? "odd" : "even", i, FALSE));
     disk_lose_power(&disk);
@@ -136,7 +141,8 @@ static gboolean put_mixed(Disk *disk, guint64 i, gboolean is_long, gboolean dura
   record->tail = g_bytes_new_take(g_strnfill(LONG_BYTES, 'x'), LONG_BYTES);
   record->attr.size = LONG_BYTES;
   QfsApplyResult result;
-  return ops->begin(disk->replica, NULL) && ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
+  return ops->begin(disk->replica, NULL) &&
+         ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
          ops->commit(disk->replica, durable, NULL);
 }
 
@@ -159,8 +165,8 @@ static guint64 last_of_mix(Disk *disk) {
 }
 
 static void test_promises(void) {
-  /* The same of what is durable and what is not, in the log and in the tables, moved now and then, through several lives of
-   * the process and losses of power. */
+  /* The same of what is durable and what is not, in the log and in the tables, moved now and then,
+   * through several lives of the process and losses of power. */
   for (guint64 seed = 1; seed <= 2 * DRAWS; seed++) {
     g_autoptr(GRand) dice = g_rand_new_with_seed((guint32)seed);
     guint64 i = 0;
@@ -200,12 +206,14 @@ static gboolean put_with_chunk(Disk *disk, guint64 i, gboolean durable) {
   record->kind = QFS_KIND_VALUE;
   QfsApplyResult result;
   return ops->begin(disk->replica, NULL) && ops->chunk_put(disk->replica, &chunk, NULL) &&
-         ops->record_apply(disk->replica, record, FALSE, &result, NULL) && ops->commit(disk->replica, durable, NULL);
+         ops->record_apply(disk->replica, record, FALSE, &result, NULL) &&
+         ops->commit(disk->replica, durable, NULL);
 }
 
 static gboolean trim_chunks(Disk *disk, guint64 keep) {
   const QfsReplicaOps *ops = disk->replica->ops;
-  return ops->begin(disk->replica, NULL) && ops->chunk_trim(disk->replica, (QfsObjectId){1, 1}, 0, keep, NULL) &&
+  return ops->begin(disk->replica, NULL) &&
+         ops->chunk_trim(disk->replica, (QfsObjectId){1, 1}, 0, keep, NULL) &&
          ops->commit(disk->replica, FALSE, NULL);
 }
 
@@ -233,8 +241,8 @@ static gboolean put_lost(Disk *disk, guint64 i) {
 }
 
 static void test_lost_chunk(void) {
-  /* A node is told that a chunk is lost: it keeps a good copy, and who reads what it does not have gets an error. Scans tell
-   * both as they are. */
+  /* A node is told that a chunk is lost: it keeps a good copy, and who reads what it does not have
+   * gets an error. Scans tell both as they are. */
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
   g_autoptr(GError) error = NULL;
   QfsChunk *chunk = NULL;
@@ -244,7 +252,8 @@ static void test_lost_chunk(void) {
   g_assert_true(put_with_chunk(&disk, 1, FALSE) && put_lost(&disk, 1));
   g_assert_cmpuint(whole_version(&disk), ==, 1);
   g_assert_true(put_lost(&disk, 2));
-  g_assert_false(disk.replica->ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 0, 2, &chunk, NULL, &error));
+  g_assert_false(
+      disk.replica->ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 0, 2, &chunk, NULL, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
   g_assert_true(disk.replica->ops->chunk_scan(disk.replica, 0, NULL, TRUE, 10, rows, &more, NULL));
   g_assert_cmpuint(rows->len, ==, 2);
@@ -256,8 +265,8 @@ static void test_lost_chunk(void) {
 }
 
 static void test_bytes(void) {
-  /* Whatever version of a value a loss of power leaves, its bytes are there, though they were written beside the tables and
-   * the log, and though the room of older versions is used again. */
+  /* Whatever version of a value a loss of power leaves, its bytes are there, though they were
+   * written beside the tables and the log, and though the room of older versions is used again. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     g_autoptr(GRand) dice = g_rand_new_with_seed((guint32)seed);
     guint64 i = 0;

@@ -11,7 +11,8 @@ void sim_disk_close_peeks(SimDisk *disk) {
   g_clear_pointer(&disk->stable, sim_volume_free);
 }
 
-/* A new file of the same name is another one: whoever looks at the deleted one must not be in its way. */
+/* A new file of the same name is another one: whoever looks at the deleted one must not be in its
+ * way. */
 static void drop_orphans(SimDisk *disk) {
   if (disk->volume == NULL || disk->orphans == disk->volume->n_orphans)
     return;

@@ -23,14 +23,14 @@ typedef enum { SIM_CRASH_NONE, SIM_CRASH_BEFORE_COMMIT, SIM_CRASH_AFTER_COMMIT }
 typedef struct {
   Sim *sim;
   guint node;
-  MemDisk *mem;     /* or */
-  char *dir;        /* SQLite */
+  MemDisk *mem;      /* or */
+  char *dir;         /* SQLite */
   SimVolume *volume; /* SQLite: its files */
   QfsReplica *peek;  /* SQLite: looks from outside; opened when first used */
   SimVolume *stable; /* SQLite: what is certainly on stable storage, as of `stable_syncs` */
   QfsReplica *stable_peek;
   guint64 stable_syncs;
-  guint64 orphans;   /* SQLite: volume->n_orphans when `peek` was opened */
+  guint64 orphans; /* SQLite: volume->n_orphans when `peek` was opened */
   gboolean writer_open;
 
   /* faults asked for */
@@ -45,17 +45,17 @@ typedef struct {
   /* what became of them, until the next opening */
   gboolean failed;
   gboolean crashed;
-  gboolean rolled_back; /* ever lost something that had been committed */
-  gboolean dying;       /* its process is being killed: closing changes nothing */
-  gboolean lost;        /* lost something that counts as there until the node is in sync again */
-  gboolean ever_lost;   /* the same for good */
-  gboolean given_up;    /* evicted in this life of the daemon, and not wiped since */
-  gboolean fresh;       /* never in sync since the store got it */
-  gboolean rotten;      /* SQLite: damaged, and not replaced or wiped since */
-  GPtrArray *bad_chunks; /* QfsChunk without data: rows that sim_disk_rot_chunk made unreadable */
-  GHashTable *planted;  /* keys whose rows sim_disk_plant changed */
+  gboolean rolled_back;   /* ever lost something that had been committed */
+  gboolean dying;         /* its process is being killed: closing changes nothing */
+  gboolean lost;          /* lost something that counts as there until the node is in sync again */
+  gboolean ever_lost;     /* the same for good */
+  gboolean given_up;      /* evicted in this life of the daemon, and not wiped since */
+  gboolean fresh;         /* never in sync since the store got it */
+  gboolean rotten;        /* SQLite: damaged, and not replaced or wiped since */
+  GPtrArray *bad_chunks;  /* QfsChunk without data: rows that sim_disk_rot_chunk made unreadable */
+  GHashTable *planted;    /* keys whose rows sim_disk_plant changed */
   GPtrArray *lost_chunks; /* QfsChunk without data: rows that sim_disk_lose_chunk took */
-  GHashTable *bad_rows; /* key -> QfsRecord: records that sim_disk_rot_row made unreadable */
+  GHashTable *bad_rows;   /* key -> QfsRecord: records that sim_disk_rot_row made unreadable */
 
   guint64 copy_generation;   /* of the copy that is kept */
   gboolean collecting;       /* a PURGE is among the requests being handled */
@@ -76,21 +76,23 @@ void sim_disk_lose_power(SimDisk *disk);
 /* Something happens to the files of a node that is closed. In memory there is no file to cut or to
  * overwrite: they are gone then. FALSE: nothing happened. */
 gboolean sim_disk_damage(SimDisk *disk, SimDamage damage);
-/* The row of `key`, if there is one, does not match its checksum any more; the node is open. FALSE: none is there. */
+/* The row of `key`, if there is one, does not match its checksum any more; the node is open. FALSE:
+ * none is there. */
 gboolean sim_disk_rot_row(SimDisk *disk, const char *key);
 /* The same of some chunk row. */
 gboolean sim_disk_rot_chunk(SimDisk *disk);
-/* The row of `key` silently becomes `record`; NULL: it is gone. Nothing tells it from what the node did. FALSE: it
- * can't be done. */
+/* The row of `key` silently becomes `record`; NULL: it is gone. Nothing tells it from what the node
+ * did. FALSE: it can't be done. */
 gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record);
-/* Some chunk row is silently gone, one that hides no older one of its index. FALSE: there is none. */
+/* Some chunk row is silently gone, one that hides no older one of its index. FALSE: there is
+ * none. */
 gboolean sim_disk_lose_chunk(SimDisk *disk);
 /* Is one of those rotten ones still there? */
 gboolean sim_disk_has_bad_rows(SimDisk *disk);
 /* Keeps a copy of the files as they are now. */
 void sim_disk_keep_copy(SimDisk *disk);
-/* Is the copy from since the latest opening that a majority remembers? Then, with the same settled mark, it looks like the
- * file itself. */
+/* Is the copy from since the latest opening that a majority remembers? Then, with the same settled
+ * mark, it looks like the file itself. */
 gboolean sim_disk_copy_is_recent(SimDisk *disk);
 /* What cannot be opened is set aside, as cluster/replicas/runtime/node_thread.c does. */
 void sim_disk_set_aside(SimDisk *disk);

@@ -5,8 +5,8 @@
 
 #include <sqlite3.h>
 
-/* Runs a statement on the row of `key` beside the node's own connection, which is in no transaction now. Nothing
- * else is made durable by it. */
+/* Runs a statement on the row of `key` beside the node's own connection, which is in no transaction
+ * now. Nothing else is made durable by it. */
 static gboolean change_in_file(SimDisk *disk, const char *key, const char *sql) {
   gsize dir_len;
   const char *name;
@@ -16,8 +16,8 @@ static gboolean change_in_file(SimDisk *disk, const char *key, const char *sql) 
   qfs_key_split(key, &dir_len, &name);
   sim_vfs_set_quiet(TRUE);
   gboolean ok = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL) == SQLITE_OK &&
-                sqlite3_exec(db, "PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 0", NULL, NULL,
-                             NULL) == SQLITE_OK &&
+                sqlite3_exec(db, "PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 0", NULL,
+                             NULL, NULL) == SQLITE_OK &&
                 sqlite3_prepare_v2(db, sql, -1, &statement, NULL) == SQLITE_OK &&
                 sqlite3_bind_text(statement, 1, key, (int)dir_len, SQLITE_STATIC) == SQLITE_OK &&
                 sqlite3_bind_text(statement, 2, name, -1, SQLITE_STATIC) == SQLITE_OK &&
@@ -29,14 +29,16 @@ static gboolean change_in_file(SimDisk *disk, const char *key, const char *sql) 
 }
 
 static gboolean rot_in_file(SimDisk *disk, const char *key) {
-  return change_in_file(disk, key,
-                        sim_random_percent(&disk->sim->random, 50)
-                            ? "UPDATE record SET digest = digest + 1 WHERE dir = ?1 AND name = ?2"
-                            : "UPDATE record SET data = data || x'00' WHERE dir = ?1 AND name = ?2");
+  return change_in_file(
+      disk, key,
+      sim_random_percent(&disk->sim->random, 50)
+          ? "UPDATE record SET digest = digest + 1 WHERE dir = ?1 AND name = ?2"
+          : "UPDATE record SET data = data || x'00' WHERE dir = ?1 AND name = ?2");
 }
 
 gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record) {
-  if (!disk->writer_open || disk->rotten || (record == NULL && disk->mem != NULL && mem_disk_row(disk->mem, key) == NULL))
+  if (!disk->writer_open || disk->rotten ||
+      (record == NULL && disk->mem != NULL && mem_disk_row(disk->mem, key) == NULL))
     return FALSE;
   if (disk->mem != NULL) {
     mem_disk_begin(disk->mem);
@@ -46,8 +48,8 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
              !change_in_file(disk, key, "DELETE FROM record WHERE dir = ?1 AND name = ?2")) {
     return FALSE;
   }
-  SIM_TRACE(disk->sim, "disk %u: the row of %s silently becomes @%" G_GUINT64_FORMAT, disk->node, key,
-            record != NULL ? record->timestamp : 0);
+  SIM_TRACE(disk->sim, "disk %u: the row of %s silently becomes @%" G_GUINT64_FORMAT, disk->node,
+            key, record != NULL ? record->timestamp : 0);
   g_hash_table_add(disk->planted, g_strdup(key));
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
   return TRUE;
@@ -99,13 +101,17 @@ gboolean sim_disk_rot_chunk(SimDisk *disk) {
     return FALSE;
   sim_vfs_set_quiet(TRUE);
   QfsReplica *from = looker(disk, &own);
-  if (from != NULL && from->ops->chunk_walk(from, NULL, NULL, TRUE, 1000, rows, bad, &more, NULL) && rows->len > 0) {
-    QfsChunk *id = g_memdup2(rows->pdata[sim_random_below(&disk->sim->random, rows->len)], sizeof *id);
+  if (from != NULL && from->ops->chunk_walk(from, NULL, NULL, TRUE, 1000, rows, bad, &more, NULL) &&
+      rows->len > 0) {
+    QfsChunk *id =
+        g_memdup2(rows->pdata[sim_random_below(&disk->sim->random, rows->len)], sizeof *id);
     id->data = NULL;
     if (disk->mem != NULL)
       mem_disk_rot_chunk(disk->mem, id);
-    ok = disk->mem != NULL || change_chunk_in_file(disk, id, "UPDATE chunk SET data = data || x'00'");
-    SIM_TRACE(disk->sim, "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of object %08x rots",
+    ok = disk->mem != NULL ||
+         change_chunk_in_file(disk, id, "UPDATE chunk SET data = data || x'00'");
+    SIM_TRACE(disk->sim,
+              "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of object %08x rots",
               disk->node, id->index, id->version, (guint)id->object.unique);
     g_ptr_array_add(disk->bad_chunks, id);
     disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
@@ -121,7 +127,8 @@ gboolean sim_disk_lose_chunk(SimDisk *disk) {
   guint at = sim_random_below(&disk->sim->random, rows->len);
   const QfsChunk *before = at > 0 ? rows->pdata[at - 1] : NULL;
   QfsChunk *id = qfs_chunk_copy(rows->pdata[at]);
-  if (before != NULL && qfs_object_equal(before->object, id->object) && before->index == id->index) {
+  if (before != NULL && qfs_object_equal(before->object, id->object) &&
+      before->index == id->index) {
     qfs_chunk_free(id);
     return FALSE;
   }
@@ -137,7 +144,9 @@ gboolean sim_disk_lose_chunk(SimDisk *disk) {
     if (!ok)
       return FALSE;
   }
-  SIM_TRACE(disk->sim, "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of object %08x is silently gone",
+  SIM_TRACE(disk->sim,
+            "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
+            " of object %08x is silently gone",
             disk->node, id->index, id->version, (guint)id->object.unique);
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
   return TRUE;

@@ -1,5 +1,5 @@
-/* env_sim.c - QfsEnv over virtual time (cluster/replicas/protocol/env.h): the world that a coordinator and its nodes
- * see.
+/* env_sim.c - QfsEnv over virtual time (cluster/replicas/protocol/env.h): the world that a
+ * coordinator and its nodes see.
  *
  * A message is an event at its arrival. What arrived at a node waits in its inbox until the node
  * takes some of it as a batch; a direct read is one event at the node and another at the
@@ -280,9 +280,10 @@ static void on_read_answered(Sim *sim, gpointer data) {
   SIM_TRACE(sim, "read of %u answered: %s %s", read->node, read->key != NULL ? read->key : "chunks",
             qfs_status_name(read->status));
   for (guint i = 0; read->chunks != NULL && i < read->count; i++)
-    SIM_TRACE(
-        sim, "  chunk %" G_GUINT64_FORMAT " at most @%" G_GUINT64_FORMAT ": @%" G_GUINT64_FORMAT,
-        read->index + i, qfs_spans_newest(read->spans), read->chunks[i] != NULL ? read->chunks[i]->version : 0);
+    SIM_TRACE(sim,
+              "  chunk %" G_GUINT64_FORMAT " at most @%" G_GUINT64_FORMAT ": @%" G_GUINT64_FORMAT,
+              read->index + i, qfs_spans_newest(read->spans),
+              read->chunks[i] != NULL ? read->chunks[i]->version : 0);
   qfs_coordinator_read_done(sim->coordinator, read);
 }
 

@@ -1,5 +1,6 @@
-/* fault_replica.c - a replica that fails when its disk was told to, and that is checked at every step (disk.h, D1 to D5).
- * The operations that change nothing but what the inner replica does are at the end. */
+/* fault_replica.c - a replica that fails when its disk was told to, and that is checked at every
+ * step (disk.h, D1 to D5). The operations that change nothing but what the inner replica does are
+ * at the end. */
 #include "disk_private.h"
 
 #include "check.h"
@@ -254,10 +255,12 @@ static gboolean fault_record_walk(QfsReplica *self, const char *after, const cha
                                   char **end, gboolean *more, GError **error) {
   PASS(step, record_walk, after, until, whole, limit, out, bad, end, more);
 }
-static gboolean fault_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk **out, GError **error) {
+static gboolean fault_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk **out,
+                                  GError **error) {
   PASS(step, chunk_exact, id, out);
 }
-static gboolean fault_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out, GError **error) {
+static gboolean fault_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out,
+                                  GError **error) {
   PASS(step, chunk_print, id, out);
 }
 /* What a record has is never missing at a holder but by a fault. */
@@ -266,11 +269,12 @@ static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
     if (qfs_chunk_order(disk->lost_chunks->pdata[i], id) == 0)
       return;
   SIM_CHECK(disk->sim, FALSE,
-            "node %u was given chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " of object %08x, which it never lost",
+            "node %u was given chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
+            " of object %08x, which it never lost",
             disk->node, id->index, id->version, (guint)id->object.unique);
 }
-static gboolean fault_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
-                                 gboolean *done, GError **error) {
+static gboolean fault_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print,
+                                 const QfsChunk *chunk, gboolean *done, GError **error) {
   if (!space(self, "chunk_mend", error) ||
       !inner(self)->ops->chunk_repair(inner(self), id, print, chunk, done, error))
     return FALSE;
@@ -295,15 +299,16 @@ static gboolean fault_record_scan(QfsReplica *self, guint64 seq, const char *key
   PASS(step, record_scan, seq, key, limit, out, more);
 }
 /* For people only: no fault of its own. */
-static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *records, guint64 *chunks, GError **error) {
+static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *records, guint64 *chunks,
+                                  GError **error) {
   return inner(self)->ops->count_after(inner(self), seq, records, chunks, error);
 }
 static gboolean fault_tombstone_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                      GPtrArray *out, gboolean *more, GError **error) {
   PASS(step, tombstone_scan, seq, key, limit, out, more);
 }
-static gboolean fault_record_list(QfsReplica *self, const char *dir, const char *after, guint limit, gboolean whole,
-                                  GPtrArray *out, gboolean *more, GError **error) {
+static gboolean fault_record_list(QfsReplica *self, const char *dir, const char *after, guint limit,
+                                  gboolean whole, GPtrArray *out, gboolean *more, GError **error) {
   PASS(step, record_list, dir, after, limit, whole, out, more);
 }
 

@@ -52,23 +52,37 @@ void sim_faults_count(Sim *sim, FaultKind kind) {
 }
 
 static const guint usual_weight[FAULT_KINDS] = {
-    [FAULT_KILL] = 10,        [FAULT_POWER] = 3,
-    [FAULT_SHUTDOWN] = 4,     [FAULT_CLOCK] = 6,
+    [FAULT_KILL] = 10,
+    [FAULT_POWER] = 3,
+    [FAULT_SHUTDOWN] = 4,
+    [FAULT_CLOCK] = 6,
     [FAULT_RESIZE] = 6,
-    [FAULT_LOSSY_LINKS] = 8,  [FAULT_DUPLICATES] = 5,
-    [FAULT_CRASH] = 10,       [FAULT_CRASH_REQUEST] = 5,
-    [FAULT_DOWN_REQUEST] = 5, [FAULT_CRASH_AT_COMMIT] = 10,
-    [FAULT_IO_ERROR] = 7,     [FAULT_READ_ERROR] = 4,
-    [FAULT_FULL_DISK] = 5,    [FAULT_PARTITION] = 10,
-    [FAULT_SLOW] = 7,         [FAULT_LOSSY_NODE] = 6,
-    [FAULT_KILL_AT_MESSAGE] = 9, [FAULT_KILL_AT_ACK] = 5,
-    [FAULT_CRASH_AT_MESSAGE] = 4, [FAULT_ONE_WAY] = 6,
+    [FAULT_LOSSY_LINKS] = 8,
+    [FAULT_DUPLICATES] = 5,
+    [FAULT_CRASH] = 10,
+    [FAULT_CRASH_REQUEST] = 5,
+    [FAULT_DOWN_REQUEST] = 5,
+    [FAULT_CRASH_AT_COMMIT] = 10,
+    [FAULT_IO_ERROR] = 7,
+    [FAULT_READ_ERROR] = 4,
+    [FAULT_FULL_DISK] = 5,
+    [FAULT_PARTITION] = 10,
+    [FAULT_SLOW] = 7,
+    [FAULT_LOSSY_NODE] = 6,
+    [FAULT_KILL_AT_MESSAGE] = 9,
+    [FAULT_KILL_AT_ACK] = 5,
+    [FAULT_CRASH_AT_MESSAGE] = 4,
+    [FAULT_ONE_WAY] = 6,
     [FAULT_BAD_ROWS] = 8,
-    [FAULT_DISK_LOST] = 3,    [FAULT_OLD_COPY] = 5,
-    [FAULT_ROT] = 4,          [FAULT_DAMAGE] = 4,
-    [FAULT_KILL_AND_AWAY] = 7, [FAULT_LATE_COPY] = 9,
+    [FAULT_DISK_LOST] = 3,
+    [FAULT_OLD_COPY] = 5,
+    [FAULT_ROT] = 4,
+    [FAULT_DAMAGE] = 4,
+    [FAULT_KILL_AND_AWAY] = 7,
+    [FAULT_LATE_COPY] = 9,
     [FAULT_EVICT] = 5,
-    [FAULT_COLLECT] = 4,      [FAULT_SCRUB] = 2,
+    [FAULT_COLLECT] = 4,
+    [FAULT_SCRUB] = 2,
 };
 
 SimFaults *sim_faults_new(Sim *sim) {
@@ -190,7 +204,8 @@ static void happen_at(Sim *sim, FaultKind kind, guint number) {
     break;
   case FAULT_LATE_COPY:
     sim_moments_set(sim, SIM_MOMENT_LATE_COPY);
-    if (collects(sim) && sim_random_percent(dice(sim), 40)) /* what the copy brings may be forgotten before it comes */
+    /* what the copy brings may be forgotten before it comes */
+    if (collects(sim) && sim_random_percent(dice(sim), 40))
       sim_after(sim, sim_random_spread(dice(sim), 50 * SIM_MS, 2 * SIM_SECOND), on_collect, NULL);
     break;
   case FAULT_COLLECT:

@@ -38,10 +38,11 @@ void sim_faults_break_one_more(Sim *sim);
 gboolean sim_faults_only_hangs(const Sim *sim);
 gboolean sim_faults_are_active(const Sim *sim);
 gboolean sim_faults_holds(const Sim *sim, guint node); /* a fault of this node is not over */
-/* A copy of the node's files as they are now takes their place some time later, if the node may be broken then. */
+/* A copy of the node's files as they are now takes their place some time later, if the node may be
+ * broken then. */
 void sim_faults_keep_copy(Sim *sim, guint node);
-/* kill -9 or a loss of power, and a start soon after. `away`: a node that is not there then, if that may be; 0:
- * none. */
+/* kill -9 or a loss of power, and a start soon after. `away`: a node that is not there then, if
+ * that may be; 0: none. */
 void sim_faults_end_daemon(Sim *sim, guint away);
 
 const char *sim_fault_name(guint kind); /* NULL: no such kind */
@@ -56,6 +57,7 @@ void sim_faults_evict(Sim *sim, QfsNodeSet nodes);
 void sim_faults_evict_one(Sim *sim);
 /* Ends the daemon in good order or not, and starts it again a little later. */
 void sim_faults_restart(Sim *sim, gboolean in_good_order);
-/* The same of a store at rest, by kill -9, by a loss of power or in good order; and before it starts so many nodes are away,
- * lost their disks, or have older copies of them, as may fail at once. Until sim_faults_stop. */
+/* The same of a store at rest, by kill -9, by a loss of power or in good order; and before it
+ * starts so many nodes are away, lost their disks, or have older copies of them, as may fail at
+ * once. Until sim_faults_stop. */
 void sim_faults_restart_without(Sim *sim);

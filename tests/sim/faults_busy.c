@@ -1,6 +1,8 @@
-/* faults_busy.c - a machine that is busy: for some seconds all nodes take long for whatever they are asked.
+/* faults_busy.c - a machine that is busy: for some seconds all nodes take long for whatever they
+ * are asked.
  *
- * In some seeds only, and with dice of its own, so that the course of the others does not depend on it. */
+ * In some seeds only, and with dice of its own, so that the course of the others does not depend on
+ * it. */
 #include "faults_private.h"
 
 #define SEEDS_PER_BUSY 20
@@ -12,7 +14,8 @@ static void on_idle(Sim *sim, gpointer unused) {
   for (guint i = 1; i <= sim->nodes_all; i++)
     sim->node[i].busy_us = 0;
   if (faults->active)
-    sim_after(sim, sim_random_spread(&faults->busy_dice, 100 * SIM_MS, 8 * SIM_SECOND), on_busy, NULL);
+    sim_after(sim, sim_random_spread(&faults->busy_dice, 100 * SIM_MS, 8 * SIM_SECOND), on_busy,
+              NULL);
 }
 
 /* What takes long then: the others are to find out, and to go on without it. */
@@ -37,7 +40,8 @@ static void on_busy(Sim *sim, gpointer unused) {
     sim->node[i].busy_us = sim_random_range(&faults->busy_dice, most_us / 2, most_us);
   while (sim_random_percent(&faults->busy_dice, 60))
     cut_off_one(sim);
-  sim_after(sim, sim_random_spread(&faults->busy_dice, 500 * SIM_MS, 8 * SIM_SECOND), on_idle, NULL);
+  sim_after(sim, sim_random_spread(&faults->busy_dice, 500 * SIM_MS, 8 * SIM_SECOND), on_idle,
+            NULL);
 }
 
 void sim_faults_busy_start(Sim *sim) {
@@ -45,7 +49,8 @@ void sim_faults_busy_start(Sim *sim) {
   if (mixed % SEEDS_PER_BUSY != 0 || sim->faults->busy_dice.state != 0)
     return;
   sim->faults->busy_dice.state = mixed;
-  sim_after(sim, sim_random_spread(&sim->faults->busy_dice, 100 * SIM_MS, 8 * SIM_SECOND), on_busy, NULL);
+  sim_after(sim, sim_random_spread(&sim->faults->busy_dice, 100 * SIM_MS, 8 * SIM_SECOND), on_busy,
+            NULL);
 }
 
 void sim_faults_busy_stop(Sim *sim) {

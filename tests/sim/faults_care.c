@@ -1,4 +1,5 @@
-/* faults_care.c - broken nodes are looked after: faults end, nodes are asked to come up, until all is well. */
+/* faults_care.c - broken nodes are looked after: faults end, nodes are asked to come up, until all
+ * is well. */
 #include "faults_private.h"
 
 #include "check.h"
@@ -10,7 +11,8 @@ static void request_over(QfsRequest *request, gpointer unused) {
   qfs_request_free(request);
 }
 
-void sim_faults_ask_node_then(Sim *sim, guint node, QfsNodeAction action, QfsRequestDone done, gpointer data) {
+void sim_faults_ask_node_then(Sim *sim, guint node, QfsNodeAction action, QfsRequestDone done,
+                              gpointer data) {
   if (sim->coordinator == NULL)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, done, data);
@@ -27,8 +29,8 @@ static QfsNodeSet closed_nodes(const Sim *sim) {
   QfsNodeSet closed = 0;
   for (guint i = 1; i <= sim->config.nodes; i++) {
     QfsNodeState state = qfs_coordinator_node_state(sim->coordinator, i);
-    if (state == QFS_NODE_STATE_DOWN || state == QFS_NODE_STATE_CRASHED || state == QFS_NODE_STATE_FAILED ||
-        state == QFS_NODE_STATE_EVICTED)
+    if (state == QFS_NODE_STATE_DOWN || state == QFS_NODE_STATE_CRASHED ||
+        state == QFS_NODE_STATE_FAILED || state == QFS_NODE_STATE_EVICTED)
       closed |= QFS_NODE_BIT(i);
   }
   return closed;
@@ -48,7 +50,8 @@ void sim_faults_care(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
   sim_faults_check_rest(sim);
   if (sim->coordinator != NULL && !sim->closing) {
-    const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator), closed = closed_nodes(sim);
+    const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator),
+                     closed = closed_nodes(sim);
     faults->broken &= qfs_set_all(sim->config.nodes);
     for (guint i = 1; i <= sim->config.nodes; i++) {
       look_whether_whole(sim, i, qfs_set_has(in_sync, i));
@@ -114,8 +117,10 @@ void sim_faults_heal_later(Sim *sim, guint node) {
 /* ---- is all well? ---- */
 
 static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
-  /* A life that was not yet told what N and K are to be may be quiet with those that were in force before. */
-  if (!sim_daemon_is_up(sim) || sim->asked_in != sim->run || !qfs_coordinator_is_quiet(sim->coordinator))
+  /* A life that was not yet told what N and K are to be may be quiet with those that were in force
+   * before. */
+  if (!sim_daemon_is_up(sim) || sim->asked_in != sim->run ||
+      !qfs_coordinator_is_quiet(sim->coordinator))
     return FALSE;
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->config.nodes; i++)

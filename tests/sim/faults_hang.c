@@ -1,7 +1,9 @@
-/* faults_hang.c - disks that hang: a node is there, and for some seconds does nothing that it is asked; one, several or all.
+/* faults_hang.c - disks that hang: a node is there, and for some seconds does nothing that it is
+ * asked; one, several or all.
  *
- * In some seeds only, and with dice of its own, so that the course of the others does not depend on it. In half of these nothing
- * else goes wrong: then no request may fail, and no quorum may be lost. */
+ * In some seeds only, and with dice of its own, so that the course of the others does not depend on
+ * it. In half of these nothing else goes wrong: then no request may fail, and no quorum may be
+ * lost. */
 #include "faults_private.h"
 
 #include "check.h"
@@ -47,7 +49,8 @@ void sim_faults_hang_start(Sim *sim) {
     return;
   sim->faults->hang_dice.state = mixed;
   sim->faults->only_hangs = mixed / SEEDS_PER_HANG % 2 == 0;
-  sim_after(sim, sim_random_spread(&sim->faults->hang_dice, 10 * SIM_MS, 1 * SIM_SECOND), on_hang, NULL);
+  sim_after(sim, sim_random_spread(&sim->faults->hang_dice, 10 * SIM_MS, 1 * SIM_SECOND), on_hang,
+            NULL);
 }
 
 void sim_faults_hang_stop(Sim *sim) {
@@ -55,4 +58,6 @@ void sim_faults_hang_stop(Sim *sim) {
     sim->node[i].hangs_until_us = sim->node[i].unread_until_us = 0;
 }
 
-gboolean sim_faults_only_hangs(const Sim *sim) { return sim->faults->active && sim->faults->only_hangs; }
+gboolean sim_faults_only_hangs(const Sim *sim) {
+  return sim->faults->active && sim->faults->only_hangs;
+}

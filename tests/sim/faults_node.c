@@ -16,8 +16,9 @@ static void cut_one_way(Sim *sim, SimNode *node) {
   node->from.cut = !to;
 }
 
-/* Promise 7: a version that is not settled survives W-1 losses, and as many nodes may fail at once as
- * the budget says; nodes that have not yet caught up again count, whatever made them fall behind. */
+/* Promise 7: a version that is not settled survives W-1 losses, and as many nodes may fail at once
+ * as the budget says; nodes that have not yet caught up again count, whatever made them fall
+ * behind. */
 gboolean sim_faults_may_lose(Sim *sim, guint number) {
   guint lost = 1, behind = 1;
   if (sim->coordinator == NULL)
@@ -48,9 +49,11 @@ static SimDamage damage_of(Sim *sim, FaultKind kind) {
 
 static void damage_disk(Sim *sim, FaultKind kind, guint number) {
   sim_node_crash(sim, number, "injected: damage");
-  /* Nobody can know what such a copy lost. One loss is survived as any other (promise 7); but where other nodes may be
-   * away beside that, a key whose newest version was there can't be told to be hidden. */
-  if (kind == FAULT_OLD_COPY && sim->options.unlimited && sim_disk_copy_is_recent(&sim->disk[number]))
+  /* Nobody can know what such a copy lost. One loss is survived as any other (promise 7); but where
+   * other nodes may be away beside that, a key whose newest version was there can't be told to be
+   * hidden. */
+  if (kind == FAULT_OLD_COPY && sim->options.unlimited &&
+      sim_disk_copy_is_recent(&sim->disk[number]))
     return;
   sim_disk_damage(&sim->disk[number], damage_of(sim, kind));
 }
@@ -71,7 +74,8 @@ static void on_evicted(QfsRequest *request, gpointer data) {
   qfs_request_free(request);
 }
 
-/* The node is closed. Its disk keeps what it has, unless it is broken too; it will be back with that. */
+/* The node is closed. Its disk keeps what it has, unless it is broken too; it will be back with
+ * that. */
 static void on_evict(Sim *sim, gpointer data) {
   Evict *evict = data;
   guint number = evict->node;
@@ -100,8 +104,9 @@ static void on_closed_to_evict(QfsRequest *request, gpointer data) {
 static void evict_node(Sim *sim, guint number) {
   Evict *evict = g_new(Evict, 1);
   *evict = (Evict){.sim = sim, .node = number, .run = sim->run};
-  sim_faults_ask_node_then(sim, number, sim_random_percent(dice(sim), 70) ? QFS_NODE_CRASH : QFS_NODE_DOWN,
-                on_closed_to_evict, evict);
+  sim_faults_ask_node_then(sim, number,
+                           sim_random_percent(dice(sim), 70) ? QFS_NODE_CRASH : QFS_NODE_DOWN,
+                           on_closed_to_evict, evict);
 }
 
 /* ---- all kinds ---- */
@@ -123,7 +128,8 @@ static void rot_rows(Sim *sim, guint number) {
       sim_disk_rot_chunk(&sim->disk[number]);
       continue;
     }
-    const SimKey *key = g_ptr_array_index(sim->history->keys, sim_random_below(dice(sim), sim->history->keys->len));
+    const SimKey *key =
+        g_ptr_array_index(sim->history->keys, sim_random_below(dice(sim), sim->history->keys->len));
     sim_disk_rot_row(&sim->disk[number], key->name);
   }
 }

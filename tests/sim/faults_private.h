@@ -1,7 +1,9 @@
 /* faults_private.h - what the parts of faults.h share.
  *
- * faults.c        the kinds of faults, which comes when      faults_store.c   of the whole store
- * faults_node.c   of one node                                faults_silent.c  changes that nothing tells of
+ * faults.c        the kinds of faults, which comes when
+ * faults_store.c   of the whole store
+ * faults_node.c   of one node
+ * faults_silent.c  changes that nothing tells of
  * faults_care.c   their ends, and looking after broken nodes
  * faults_rest.c   while the daemon of a store at rest is away
  * faults_busy.c   a machine that is slow              faults_hang.c    disks that hang
@@ -66,8 +68,9 @@ struct SimFaults {
   /* A node that was away is first seen by the start of another life: with what nobody else has. */
   gboolean back_at_a_start[QFS_NODES_MAX + 1];
   gboolean was_in_sync[QFS_NODES_MAX + 1]; /* when it was looked at last */
-  SimRandom busy_dice; /* 0: nodes are never busy in this seed */
-  guint rested_run;    /* the daemon's life that ended at rest last; 0: none, or it was looked at what followed */
+  SimRandom busy_dice;                     /* 0: nodes are never busy in this seed */
+  /* the daemon's life that ended at rest last; 0: none, or it was looked at what followed */
+  guint rested_run;
   SimRandom hang_dice; /* 0: disks never hang */
   gboolean only_hangs;
 };
@@ -123,7 +126,8 @@ void sim_faults_break_node(Sim *sim, FaultKind kind, guint number);
 /* Looks after broken nodes, again and again. */
 void sim_faults_care(Sim *sim, gpointer unused);
 void sim_faults_ask_node(Sim *sim, guint node, QfsNodeAction action);
-void sim_faults_ask_node_then(Sim *sim, guint node, QfsNodeAction action, QfsRequestDone done, gpointer data);
+void sim_faults_ask_node_then(Sim *sim, guint node, QfsNodeAction action, QfsRequestDone done,
+                              gpointer data);
 void sim_faults_heal_node(Sim *sim, guint number);
 /* The fault of the node is over some time later. */
 void sim_faults_heal_later(Sim *sim, guint node);

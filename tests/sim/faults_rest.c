@@ -1,13 +1,16 @@
-/* faults_rest.c - nodes are lost while the daemon is not there, whose store was at rest. Promise 7: all was settled, so as many
- * nodes may be lost at once as the budget says, and every key is there. */
+/* faults_rest.c - nodes are lost while the daemon is not there, whose store was at rest. Promise 7:
+ * all was settled, so as many nodes may be lost at once as the budget says, and every key is
+ * there. */
 #include "faults_private.h"
 
 #include "history.h"
 
 void sim_faults_note_rest(Sim *sim) {
-  const gboolean is_quiet = sim->coordinator != NULL && qfs_coordinator_is_serving(sim->coordinator) &&
+  const gboolean is_quiet = sim->coordinator != NULL &&
+                            qfs_coordinator_is_serving(sim->coordinator) &&
                             sim->asked_in == sim->run && qfs_coordinator_is_quiet(sim->coordinator);
-  sim->faults->rested_run = is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 ? sim->run : 0;
+  sim->faults->rested_run =
+      is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 ? sim->run : 0;
 }
 
 static void lose_one(Sim *sim, guint number) {
@@ -38,7 +41,8 @@ static void lose_some(Sim *sim) {
 
 void sim_faults_lose_at_rest(Sim *sim) {
   sim->faults->broken &= qfs_set_all(sim->config.nodes);
-  if (sim->faults->rested_run == 0 || !sim->faults->active || sim->options.unlimited || sim_random_percent(dice(sim), 50))
+  if (sim->faults->rested_run == 0 || !sim->faults->active || sim->options.unlimited ||
+      sim_random_percent(dice(sim), 50))
     return;
   lose_some(sim);
 }

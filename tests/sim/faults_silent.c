@@ -1,4 +1,5 @@
-/* faults_silent.c - rows that are lost, older or back, and nothing tells of it; between the phases of a run. */
+/* faults_silent.c - rows that are lost, older or back, and nothing tells of it; between the phases
+ * of a run. */
 #include "faults_private.h"
 
 #include "check.h"
@@ -41,7 +42,8 @@ void sim_faults_plant(Sim *sim) {
       continue;
     g_autoptr(QfsRecord) now = sim_disk_record(&sim->disk[number], key->name);
     const QfsRecord *older = NULL;
-    gboolean gone = now == NULL && sim->replicas_k >= 3; /* of two copies nobody knows which is right */
+    /* of two copies nobody knows which is right */
+    gboolean gone = now == NULL && sim->replicas_k >= 3;
     if (gone || (now != NULL && sim_random_percent(dice(sim), 50))) {
       g_autoptr(QfsRecord) top = qfs_record_new_tombstone(key->name, G_MAXUINT64);
       older = older_version(sim, key, now != NULL ? now : top);

@@ -118,7 +118,8 @@ void sim_faults_shut_down(Sim *sim) {
 
 /* ---- other N and K ---- */
 
-/* Damage that nobody has found yet survives a move. With too few copies left afterwards it may be in the last one. */
+/* Damage that nobody has found yet survives a move. With too few copies left afterwards it may be
+ * in the last one. */
 static gboolean may_resize(Sim *sim, guint nodes, guint replicas) {
   guint damaged = 0;
   for (guint i = 1; i <= sim->nodes_all; i++)
@@ -126,8 +127,8 @@ static gboolean may_resize(Sim *sim, guint nodes, guint replicas) {
   return sim->options.unlimited || damaged <= MIN(replicas - 1, (nodes - 1) / 2);
 }
 
-/* The daemon ends, in one way or another, and the next one is started with other N and K; perhaps while
- * the data still moves for the ones before. */
+/* The daemon ends, in one way or another, and the next one is started with other N and K; perhaps
+ * while the data still moves for the ones before. */
 void sim_faults_resize(Sim *sim) {
   guint nodes = sim->nodes_n, replicas = sim->replicas_k;
   gboolean both = sim_random_percent(dice(sim), 40), more_nodes = sim_random_percent(dice(sim), 50);
@@ -135,13 +136,15 @@ void sim_faults_resize(Sim *sim) {
     nodes = 1 + sim_random_below(dice(sim), sim->nodes_all);
   if (!more_nodes || both || replicas > nodes)
     replicas = 1 + sim_random_below(dice(sim), nodes);
-  if (nodes >= 3 && replicas == 1 && sim_random_percent(dice(sim), 70)) /* else hardly anything may fail */
+  /* else hardly anything may fail */
+  if (nodes >= 3 && replicas == 1 && sim_random_percent(dice(sim), 70))
     replicas = 2 + sim_random_below(dice(sim), nodes - 1);
   if (!may_resize(sim, nodes, replicas))
     return;
   sim_daemon_resize(sim, nodes, replicas);
   if (sim_random_percent(dice(sim), 40))
-    sim_moments_set(sim, sim_random_percent(dice(sim), 50) ? SIM_MOMENT_KILL : SIM_MOMENT_KILL_AND_AWAY);
+    sim_moments_set(sim,
+                    sim_random_percent(dice(sim), 50) ? SIM_MOMENT_KILL : SIM_MOMENT_KILL_AND_AWAY);
   if (sim_random_percent(dice(sim), 60))
     sim_faults_kill_daemon(sim);
   else
@@ -167,6 +170,6 @@ static void on_links_mended(Sim *sim, gpointer unused) {
 void sim_faults_disturb_links(Sim *sim, FaultKind kind) {
   guint percent = 1 + sim_random_below(dice(sim), kind == FAULT_LOSSY_LINKS ? 5 : 30);
   sim_faults_set_all_links(sim, kind == FAULT_LOSSY_LINKS ? percent : 0,
-                kind == FAULT_DUPLICATES ? percent : 0);
+                           kind == FAULT_DUPLICATES ? percent : 0);
   sim_after(sim, sim_random_spread(dice(sim), 50 * SIM_MS, 4 * SIM_SECOND), on_links_mended, NULL);
 }

@@ -1,7 +1,6 @@
 /* hand.c - see hand.h. */
 #include "hand.h"
 
-
 #include <string.h>
 #include <sys/stat.h>
 
@@ -11,18 +10,29 @@
 
 /* ---- events ---- */
 
-typedef enum { EVENT_REQUEST, EVENT_REPLY, EVENT_READ, EVENT_READ_DONE, EVENT_COMPLETE, EVENT_OPEN, EVENT_CLOSE, EVENT_REMOVE } EventKind;
+typedef enum {
+  EVENT_REQUEST,
+  EVENT_REPLY,
+  EVENT_READ,
+  EVENT_READ_DONE,
+  EVENT_COMPLETE,
+  EVENT_OPEN,
+  EVENT_CLOSE,
+  EVENT_REMOVE
+} EventKind;
 
 typedef struct {
   gint64 at_us;
   guint64 id;
   EventKind kind;
-  gpointer object;   /* message, read or request */
+  gpointer object; /* message, read or request */
   guint node;
   guint64 process;
 } Event;
 
-static Hand *hand_of(QfsEnv *env) { return (Hand *)env; }
+static Hand *hand_of(QfsEnv *env) {
+  return (Hand *)env;
+}
 
 static void event_free(gpointer data) {
   Event *event = data;
@@ -40,7 +50,8 @@ static gint by_time(gconstpointer a, gconstpointer b, gpointer unused) {
   return x->id < y->id ? -1 : x->id > y->id;
 }
 
-static void after(Hand *hand, gint64 delay_us, EventKind kind, gpointer object, guint node, guint64 process) {
+static void after(Hand *hand, gint64 delay_us, EventKind kind, gpointer object, guint node,
+                  guint64 process) {
   Event *event = g_new(Event, 1);
   *event = (Event){hand->now_us + delay_us, ++hand->next_id, kind, object, node, process};
   g_queue_insert_sorted(&hand->events, event, by_time, NULL);
@@ -48,9 +59,13 @@ static void after(Hand *hand, gint64 delay_us, EventKind kind, gpointer object, 
 
 /* ---- the environment ---- */
 
-static gint64 env_now_us(QfsEnv *env) { return hand_of(env)->now_us; }
+static gint64 env_now_us(QfsEnv *env) {
+  return hand_of(env)->now_us;
+}
 
-static gint64 env_wall_ms(QfsEnv *env) { return WALL_START_MS + hand_of(env)->now_us / 1000; }
+static gint64 env_wall_ms(QfsEnv *env) {
+  return WALL_START_MS + hand_of(env)->now_us / 1000;
+}
 
 static guint64 env_random(QfsEnv *env) {
   Hand *hand = hand_of(env);
@@ -76,7 +91,8 @@ static void env_send(QfsEnv *env, QfsMessage *message) {
   if ((node->to_lost >> message->type & 1) != 0)
     qfs_message_free(message);
   else
-    after(hand, travel_us(hand, node, message->type), EVENT_REQUEST, message, message->node, node->process);
+    after(hand, travel_us(hand, node, message->type), EVENT_REQUEST, message, message->node,
+          node->process);
 }
 
 static void env_reply(QfsEnv *env, QfsMessage *message) {
@@ -87,13 +103,17 @@ static void env_reply(QfsEnv *env, QfsMessage *message) {
     after(hand, LATENCY_US, EVENT_REPLY, message, message->node, 0);
 }
 
-static void env_read(QfsEnv *env, QfsRead *read) { after(hand_of(env), LATENCY_US + hand_of(env)->read_us, EVENT_READ, read, read->node, 0); }
+static void env_read(QfsEnv *env, QfsRead *read) {
+  after(hand_of(env), LATENCY_US + hand_of(env)->read_us, EVENT_READ, read, read->node, 0);
+}
 
 static void env_complete(QfsEnv *env, QfsRequest *request) {
   after(hand_of(env), 1, EVENT_COMPLETE, request, 0, 0);
 }
 
-static void env_wake_at(QfsEnv *env, gint64 at_us) { hand_of(env)->wake_us = MIN(hand_of(env)->wake_us, at_us); }
+static void env_wake_at(QfsEnv *env, gint64 at_us) {
+  hand_of(env)->wake_us = MIN(hand_of(env)->wake_us, at_us);
+}
 
 static void env_node_start(QfsEnv *env, guint node, guint64 incarnation) {
   Hand *hand = hand_of(env);
@@ -110,7 +130,9 @@ static void env_node_remove(QfsEnv *env, guint node, guint64 incarnation) {
   after(hand_of(env), LATENCY_US + hand_of(env)->remove_us, EVENT_REMOVE, NULL, node, incarnation);
 }
 
-static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) { g_test_message("%s", line); }
+static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
+  g_test_message("%s", line);
+}
 
 /* ---- nodes ---- */
 
@@ -130,7 +152,8 @@ static void on_open(Hand *hand, const Event *event) {
     qfs_coordinator_node_gone(hand->coordinator, event->node, event->process, "it is away");
     return;
   }
-  node->node = qfs_node_new(&hand->env, event->node, event->process, mem_replica_open(node->disk), &error);
+  node->node =
+      qfs_node_new(&hand->env, event->node, event->process, mem_replica_open(node->disk), &error);
   g_assert_no_error(error);
 }
 
@@ -153,7 +176,8 @@ static gboolean takes_space(const Hand *hand, const QfsMessage *message) {
   if (hand->full_types != 0)
     return (hand->full_types & (1u << message->type)) != 0;
   return !message->makes_space &&
-         (message->type == QFS_MESSAGE_CHUNKS || message->type == QFS_MESSAGE_APPLY || message->type == QFS_MESSAGE_INTENT);
+         (message->type == QFS_MESSAGE_CHUNKS || message->type == QFS_MESSAGE_APPLY ||
+          message->type == QFS_MESSAGE_INTENT);
 }
 
 static void on_request(Hand *hand, Event *event) {
@@ -274,18 +298,26 @@ void hand_take_away(Hand *hand, guint node) {
   hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(node));
 }
 
-void hand_settle(Hand *hand, QfsNodeSet in_sync) { hand_run_until(hand, is_settled, &in_sync); }
+void hand_settle(Hand *hand, QfsNodeSet in_sync) {
+  hand_run_until(hand, is_settled, &in_sync);
+}
 
-void hand_lose(Hand *hand, guint node, guint types) { hand->node[node].to_lost = types; }
+void hand_lose(Hand *hand, guint node, guint types) {
+  hand->node[node].to_lost = types;
+}
 
-void hand_lose_replies(Hand *hand, guint node, guint types) { hand->node[node].from_lost = types; }
+void hand_lose_replies(Hand *hand, guint node, guint types) {
+  hand->node[node].from_lost = types;
+}
 
 void hand_slow_down(Hand *hand, guint node, guint types, gint64 late_us) {
   hand->node[node].late = types;
   hand->node[node].late_us = late_us;
 }
 
-void hand_stall(Hand *hand, guint node, gint64 time_us) { hand->node[node].still_us = hand->now_us + time_us; }
+void hand_stall(Hand *hand, guint node, gint64 time_us) {
+  hand->node[node].still_us = hand->now_us + time_us;
+}
 
 void hand_keep(Hand *hand, guint node, QfsMessageType type) {
   hand->kept_node = node;
@@ -305,7 +337,8 @@ void hand_deliver_kept(Hand *hand) {
 /* ---- lives ---- */
 
 static gboolean has_started(Hand *hand, gconstpointer unused) {
-  return qfs_coordinator_is_serving(hand->coordinator) || qfs_coordinator_is_stuck(hand->coordinator);
+  return qfs_coordinator_is_serving(hand->coordinator) ||
+         qfs_coordinator_is_stuck(hand->coordinator);
 }
 
 void hand_begin(Hand *hand) {
@@ -347,7 +380,9 @@ void hand_lose_power(Hand *hand, QfsNodeSet keep) {
       mem_disk_lose_power(hand->node[i].disk, 0);
 }
 
-void hand_crash(Hand *hand, guint node) { end_node(hand, node, "its process ended"); }
+void hand_crash(Hand *hand, guint node) {
+  end_node(hand, node, "its process ended");
+}
 
 QfsNodeSet hand_nodes(const guint *numbers) {
   QfsNodeSet set = 0;
@@ -399,9 +434,13 @@ void hand_free(Hand *hand) {
 
 /* ---- requests ---- */
 
-static void on_answered(QfsRequest *request, gpointer data) { request->mark = 1; }
+static void on_answered(QfsRequest *request, gpointer data) {
+  request->mark = 1;
+}
 
-gboolean hand_is_answered(const QfsRequest *request) { return request->mark != 0; }
+gboolean hand_is_answered(const QfsRequest *request) {
+  return request->mark != 0;
+}
 
 void hand_submit(Hand *hand, QfsRequest *request) {
   request->done = on_answered;
@@ -409,7 +448,9 @@ void hand_submit(Hand *hand, QfsRequest *request) {
   qfs_coordinator_submit(hand->coordinator, request);
 }
 
-static gboolean is_answered(Hand *hand, gconstpointer request) { return hand_is_answered(request); }
+static gboolean is_answered(Hand *hand, gconstpointer request) {
+  return hand_is_answered(request);
+}
 
 static void finish(Hand *hand, QfsRequest *request) {
   if (request->done == NULL)
@@ -460,9 +501,13 @@ QfsStatus hand_remove(Hand *hand, const char *key) {
   return hand_wait(hand, qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL));
 }
 
-guint64 hand_number(const char *key) { return 1000000 + qfs_key_hash(key) % 1000000000; }
+guint64 hand_number(const char *key) {
+  return 1000000 + qfs_key_hash(key) % 1000000000;
+}
 
-char *hand_in(const char *dir, const char *name) { return qfs_key_in(hand_number(dir), name); }
+char *hand_in(const char *dir, const char *name) {
+  return qfs_key_in(hand_number(dir), name);
+}
 
 guint64 hand_number_at(Hand *hand, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
@@ -488,9 +533,13 @@ QfsRequest *hand_rmdir_request(const char *key) {
   return request;
 }
 
-QfsStatus hand_mkdir(Hand *hand, const char *key) { return hand_wait(hand, hand_mkdir_request(key)); }
+QfsStatus hand_mkdir(Hand *hand, const char *key) {
+  return hand_wait(hand, hand_mkdir_request(key));
+}
 
-QfsStatus hand_rmdir(Hand *hand, const char *key) { return hand_wait(hand, hand_rmdir_request(key)); }
+QfsStatus hand_rmdir(Hand *hand, const char *key) {
+  return hand_wait(hand, hand_rmdir_request(key));
+}
 
 QfsStatus hand_act(Hand *hand, guint node, QfsNodeAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, NULL, NULL);
@@ -537,8 +586,10 @@ guint hand_links(Hand *hand, const char *key) {
 
 /* ---- looking ---- */
 
-char *hand_key_with_next(Hand *hand, const char *prefix, QfsNodeSet owners, guint gone, guint next) {
-  const QfsNodeSet all = qfs_set_all(hand->nodes), others = gone != 0 ? all & ~QFS_NODE_BIT(gone) : all;
+char *hand_key_with_next(Hand *hand, const char *prefix, QfsNodeSet owners, guint gone,
+                         guint next) {
+  const QfsNodeSet all = qfs_set_all(hand->nodes),
+                   others = gone != 0 ? all & ~QFS_NODE_BIT(gone) : all;
   for (guint i = 0; i < 100000; i++) {
     g_autofree char *key = g_strdup_printf("%s%u", prefix, i);
     const guint64 hash = qfs_key_hash(key);
@@ -558,6 +609,10 @@ const QfsRecord *hand_row(Hand *hand, guint node, const char *key) {
   return row != NULL ? row->record : NULL;
 }
 
-guint hand_intents(Hand *hand, guint node) { return (guint)g_tree_nnodes(hand->node[node].disk->intents); }
+guint hand_intents(Hand *hand, guint node) {
+  return (guint)g_tree_nnodes(hand->node[node].disk->intents);
+}
 
-QfsNodeMeta hand_meta(Hand *hand, guint node) { return hand->node[node].disk->meta; }
+QfsNodeMeta hand_meta(Hand *hand, guint node) {
+  return hand->node[node].disk->meta;
+}

@@ -5,8 +5,8 @@
 #include "moments.h"
 
 static const char *const kind_names[] = {
-    "get",    "list",  "sync",    "write",  "append", "patch",  "truncate", "zero",
-    "create", "mkdir", "setattr", "note", "remove", "rmdir",  "rename",
+    "get",    "list",  "sync",    "write", "append", "patch", "truncate", "zero",
+    "create", "mkdir", "setattr", "note",  "remove", "rmdir", "rename",
 };
 static const char *const outcome_names[] = {"pending",    "answered", "applied",
                                             "superseded", "refused",  "unknown"};

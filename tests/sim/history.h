@@ -35,7 +35,7 @@ typedef struct {
 typedef struct {
   guint index;
   char *name;
-  guint64 number;         /* of a directory */
+  guint64 number; /* of a directory */
   SimKeyClass class;
   guint group;            /* keys of one group are checked for linearizability together */
   QfsRecord *floor;       /* NULL: nothing known, absent is right */
@@ -49,9 +49,10 @@ typedef struct {
   QfsRecord *durable; /* the same for what a loss of power must leave */
   gint64 durable_invoke_us;
   GPtrArray *ops; /* SimOp that may change it, in order of invocation */
-  guint tellings;   /* how often anybody was told that it changed */
-  SimTrust trust;   /* the last answer; NULL: none yet */
-  GHashTable *told; /* timestamps that watchers were told of in this life; looked up, never walked */
+  guint tellings; /* how often anybody was told that it changed */
+  SimTrust trust; /* the last answer; NULL: none yet */
+  /* timestamps that watchers were told of in this life; looked up, never walked */
+  GHashTable *told;
 } SimKey;
 
 typedef enum {
@@ -66,7 +67,8 @@ typedef enum {
   SIM_OP_CREATE,   /* an empty value, exclusively */
   SIM_OP_MKDIR,
   SIM_OP_SETATTR,
-  SIM_OP_NOTE, /* that it was read: its number becomes the atime, if it is greater; no version of its own */
+  /* that it was read: its number becomes the atime, if it is greater; no version of its own */
+  SIM_OP_NOTE,
   SIM_OP_REMOVE,
   SIM_OP_RMDIR,
   SIM_OP_RENAME,
@@ -155,7 +157,8 @@ void sim_history_check_kept(Sim *sim);
 /* The change that made `record` of `key` was acknowledged. */
 void sim_history_acked(SimKey *key, const SimOp *op, const QfsRecord *record);
 
-/* Promise 5, from its words and not from the code: higher timestamp, then tombstone, then memcmp. */
+/* Promise 5, from its words and not from the code: higher timestamp, then tombstone, then
+ * memcmp. */
 int sim_record_order(const QfsRecord *a, const QfsRecord *b); /* NULL is older than everything */
 
 /* Is `record` a tombstone that may have been collected meanwhile, or older than one? */

@@ -1,8 +1,8 @@
 /* hosts.c - several hosts run the rules of files at once, over one table in memory (kv_table.h).
  *
- * A seed draws the requests, whose turn it is, who is delayed, and which round trip fails. The clocks of
- * the hosts differ. Each decision must be what a plain filesystem does at that moment (hosts_model.h).
- * HOSTS_SEEDS=N in the environment runs more seeds than SEEDS.
+ * A seed draws the requests, whose turn it is, who is delayed, and which round trip fails. The
+ * clocks of the hosts differ. Each decision must be what a plain filesystem does at that moment
+ * (hosts_model.h). HOSTS_SEEDS=N in the environment runs more seeds than SEEDS.
  */
 #include "hand.h"
 #include "hosts_model.h"
@@ -17,7 +17,22 @@
 #define HOSTS_MAX 6
 #define DIRECTORIES_KNOWN 6
 
-typedef enum { GET, PUT, CREATE, SWAP, APPEND, PATCH, TRUNCATE, UNLINK, MKDIR, RMDIR, RENAME, EXCHANGE, LINK, ACTIONS } Action;
+typedef enum {
+  GET,
+  PUT,
+  CREATE,
+  SWAP,
+  APPEND,
+  PATCH,
+  TRUNCATE,
+  UNLINK,
+  MKDIR,
+  RMDIR,
+  RENAME,
+  EXCHANGE,
+  LINK,
+  ACTIONS
+} Action;
 
 typedef struct {
   const char *path;
@@ -26,11 +41,31 @@ typedef struct {
 } Mix;
 
 static const Mix mixes[] = {
-    {"/hosts/one-key", 1, {[GET] = 25, [PUT] = 10, [CREATE] = 10, [SWAP] = 25, [PATCH] = 10, [TRUNCATE] = 10, [UNLINK] = 10}},
+    {"/hosts/one-key",
+     1,
+     {[GET] = 25,
+      [PUT] = 10,
+      [CREATE] = 10,
+      [SWAP] = 25,
+      [PATCH] = 10,
+      [TRUNCATE] = 10,
+      [UNLINK] = 10}},
     {"/hosts/appends", 2, {[APPEND] = 90, [TRUNCATE] = 2, [RENAME] = 5, [LINK] = 3}},
     {"/hosts/one-directory", 1, {[CREATE] = 20, [UNLINK] = 30, [MKDIR] = 15, [RMDIR] = 35}},
-    {"/hosts/renames", 3, {[CREATE] = 4, [UNLINK] = 10, [MKDIR] = 6, [RMDIR] = 15, [RENAME] = 50, [EXCHANGE] = 15}},
-    {"/hosts/links", 3, {[GET] = 10, [PUT] = 10, [APPEND] = 5, [UNLINK] = 25, [MKDIR] = 2, [RMDIR] = 8, [RENAME] = 15, [EXCHANGE] = 5, [LINK] = 20}},
+    {"/hosts/renames",
+     3,
+     {[CREATE] = 4, [UNLINK] = 10, [MKDIR] = 6, [RMDIR] = 15, [RENAME] = 50, [EXCHANGE] = 15}},
+    {"/hosts/links",
+     3,
+     {[GET] = 10,
+      [PUT] = 10,
+      [APPEND] = 5,
+      [UNLINK] = 25,
+      [MKDIR] = 2,
+      [RMDIR] = 8,
+      [RENAME] = 15,
+      [EXCHANGE] = 5,
+      [LINK] = 20}},
 };
 
 typedef struct {
@@ -52,7 +87,8 @@ typedef struct {
   KvTable *table;
   HostsModel *model;
   guint step;
-  guint64 directories[DIRECTORIES_KNOWN]; /* the root, and some that were made; perhaps removed since */
+  /* the root, and some that were made; perhaps removed since */
+  guint64 directories[DIRECTORIES_KNOWN];
   Tally *tally;
 } Run;
 
@@ -63,7 +99,8 @@ static char *draw_key(Run *run) {
 
 /* Mostly a line; sometimes several chunks. */
 static gsize draw_size(Run *run) {
-  return 1 + sim_random_below(&run->random, sim_random_percent(&run->random, 4) ? 3 * QFS_CHUNK_SIZE : 200);
+  return 1 + sim_random_below(&run->random,
+                              sim_random_percent(&run->random, 4) ? 3 * QFS_CHUNK_SIZE : 200);
 }
 
 static Action draw_action(Run *run) {
@@ -129,7 +166,8 @@ static void judge(Run *run, Host *host) {
   run->tally->done[host->action]++;
   run->tally->done_unknown += host->request->status == QFS_UNKNOWN;
   if (host->action == MKDIR)
-    run->directories[1 + sim_random_below(&run->random, DIRECTORIES_KNOWN - 1)] = decision->record->number;
+    run->directories[1 + sim_random_below(&run->random, DIRECTORIES_KNOWN - 1)] =
+        decision->record->number;
 }
 
 static void end_call(Host *host) {
@@ -144,7 +182,8 @@ static void take_turn(Run *run, Host *host) {
     host->call = kv_call_new(run->table, &host->host, host->request);
   }
   const guint roll = sim_random_below(&run->random, 100);
-  const KvStep step = kv_call_step(host->call, roll <= KV_FAULT_ANSWER_LOST ? (KvFault)roll : KV_FAULT_NONE);
+  const KvStep step =
+      kv_call_step(host->call, roll <= KV_FAULT_ANSWER_LOST ? (KvFault)roll : KV_FAULT_NONE);
   if (sim_random_percent(&run->random, 5))
     host->sleeps_until = run->step + sim_random_below(&run->random, 60);
   run->tally->conflicts += step == KV_STEP_CONFLICT;
@@ -180,11 +219,13 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
 
 static void test_mix(gconstpointer data) {
   const Mix *mix = data;
-  const guint seeds = MAX(SEEDS, g_getenv("HOSTS_SEEDS") != NULL ? atoi(g_getenv("HOSTS_SEEDS")) : 0);
+  const guint seeds =
+      MAX(SEEDS, g_getenv("HOSTS_SEEDS") != NULL ? atoi(g_getenv("HOSTS_SEEDS")) : 0);
   Tally tally = {0};
   for (guint seed = 1; seed <= seeds; seed++)
     run_seed(mix, seed, &tally);
-  g_test_message("%u seeds: %u conflicts, %u calls failed, %u were done without an answer", seeds, tally.conflicts, tally.failed, tally.done_unknown);
+  g_test_message("%u seeds: %u conflicts, %u calls failed, %u were done without an answer", seeds,
+                 tally.conflicts, tally.failed, tally.done_unknown);
   /* The runs have met what they are for. */
   g_assert_true(tally.conflicts >= seeds && tally.failed >= seeds && tally.done_unknown > 0);
   for (Action action = 0; action < ACTIONS; action++)

@@ -36,9 +36,13 @@ void hosts_model_free(HostsModel *model) {
 
 /* ---- the tree ---- */
 
-static Inode *named(const HostsModel *model, const char *key) { return g_hash_table_lookup(model->names, key); }
+static Inode *named(const HostsModel *model, const char *key) {
+  return g_hash_table_lookup(model->names, key);
+}
 
-static Inode *numbered(const HostsModel *model, guint64 number) { return g_hash_table_lookup(model->inodes, &number); }
+static Inode *numbered(const HostsModel *model, guint64 number) {
+  return g_hash_table_lookup(model->inodes, &number);
+}
 
 static gboolean has_parent(const HostsModel *model, const char *key) {
   const Inode *parent = numbered(model, qfs_key_dir(key));
@@ -60,7 +64,8 @@ static gboolean is_below(const HostsModel *model, const char *key, const Inode *
   return at == directory->number;
 }
 
-/* `inode` NULL: the name goes. A file that loses its last name gets the name `keep`, if there is one. */
+/* `inode` NULL: the name goes. A file that loses its last name gets the name `keep`, if there is
+ * one. */
 static void set_name(HostsModel *model, const char *key, Inode *inode, const char *keep) {
   Inode *former = named(model, key);
   g_hash_table_remove(model->names, key);
@@ -73,12 +78,16 @@ static void set_name(HostsModel *model, const char *key, Inode *inode, const cha
     set_name(model, keep, former, NULL);
 }
 
-static Inode *make(HostsModel *model, const char *key, gboolean is_directory, const QfsTxn *decision) {
+static Inode *make(HostsModel *model, const char *key, gboolean is_directory,
+                   const QfsTxn *decision) {
   g_assert_cmpstr(qfs_status_name(decision->status), ==, qfs_status_name(QFS_OK));
   const Inode *former = numbered(model, decision->record->number);
-  g_assert_true(former == NULL || (is_directory && former->is_directory && former->names == 0)); /* F2 */
+  /* F2 */
+  g_assert_true(former == NULL || (is_directory && former->is_directory && former->names == 0));
   Inode *inode = g_new(Inode, 1);
-  *inode = (Inode){.number = decision->record->number, .is_directory = is_directory, .bytes = g_byte_array_new()};
+  *inode = (Inode){.number = decision->record->number,
+                   .is_directory = is_directory,
+                   .bytes = g_byte_array_new()};
   g_hash_table_replace(model->inodes, &inode->number, inode);
   set_name(model, key, inode, NULL);
   return inode;
@@ -101,7 +110,8 @@ static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const Qf
     return QFS_NOT_FOUND;
   if (inode != NULL && inode->is_directory)
     return QFS_IS_DIRECTORY;
-  if ((request->flags & QFS_WRITE_IF_TIMESTAMP) && request->if_timestamp != (inode != NULL ? inode->timestamp : 0))
+  if ((request->flags & QFS_WRITE_IF_TIMESTAMP) &&
+      request->if_timestamp != (inode != NULL ? inode->timestamp : 0))
     return QFS_STALE;
   if (!has_parent(model, request->key))
     return QFS_NOT_FOUND;
@@ -179,9 +189,11 @@ static QfsStatus carry_out(HostsModel *model, const QfsRequest *request, const Q
   case QFS_REQUEST_REMOVE:
     return do_remove(model, request, inode);
   case QFS_REQUEST_RENAME:
-    return (request->flags & QFS_RENAME_EXCHANGE ? do_exchange : do_rename)(model, request, inode, named(model, request->key2));
+    return (request->flags & QFS_RENAME_EXCHANGE ? do_exchange : do_rename)(
+        model, request, inode, named(model, request->key2));
   case QFS_REQUEST_LINK:
-    if ((status = inode->is_directory ? QFS_IS_DIRECTORY : check_free(model, request->key2)) == QFS_OK)
+    if ((status = inode->is_directory ? QFS_IS_DIRECTORY : check_free(model, request->key2)) ==
+        QFS_OK)
       set_name(model, request->key2, inode, NULL);
     return status;
   default:
@@ -215,7 +227,8 @@ static void compare_bytes(KvTable *table, const QfsRecord *file, const Inode *in
   request->length = file->attr.size;
   kv_table_serve(table, NULL, request);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data), inode->bytes->data, inode->bytes->len);
+  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data),
+                  inode->bytes->data, inode->bytes->len);
   qfs_request_free(request);
 }
 

@@ -27,7 +27,8 @@ typedef struct {
 
 /* ---- in the process of a seed ---- */
 
-/* Where a seed of the process `owner` has its directories; it runs there, so that its trace does not tell. */
+/* Where a seed of the process `owner` has its directories; it runs there, so that its trace does
+ * not tell. */
 static char *scratch_dir(pid_t owner, guint64 seed) {
   const char *base = g_file_test("/dev/shm", G_FILE_TEST_IS_DIR) ? "/dev/shm" : g_get_tmp_dir();
   return g_strdup_printf("%s/qfs-sim-%d-%" G_GUINT64_FORMAT, base, (int)owner, seed);

@@ -155,8 +155,8 @@ static gboolean add_refusal(const Search *search, Step *step, const SimOp *op, i
     step->need_there = op->kind == SIM_OP_RENAME ? bit(slot_of(search, op->key2)) : bit(slot);
     return TRUE;
   case QFS_NOT_FOUND:
-    if (op->key->class == SIM_KEY_CHILD && op->kind != SIM_OP_REMOVE && op->kind != SIM_OP_SETATTR &&
-        op->kind != SIM_OP_NOTE)
+    if (op->key->class == SIM_KEY_CHILD && op->kind != SIM_OP_REMOVE &&
+        op->kind != SIM_OP_SETATTR && op->kind != SIM_OP_NOTE)
       step->need_absent = bit(slot_of_class(search, SIM_KEY_DIRECTORY));
     else
       step->need_absent = bit(slot);

@@ -67,7 +67,8 @@ static void learned(Sim *sim, const SimLinkedAsk *ask, const QfsRequest *request
     sim_linked_identify(sim, ask->a, record);
   if (linked->learning == 2 * SIM_LINKED_NAMES) {
     for (guint i = 0; i < SIM_LINKED_NAMES; i++)
-      if (linked->name[i] != SIM_LINKED_NONE && !sim_linked_is_own_key(sim_linked_file_at(linked, i)->key))
+      if (linked->name[i] != SIM_LINKED_NONE &&
+          !sim_linked_is_own_key(sim_linked_file_at(linked, i)->key))
         g_clear_pointer(&sim_linked_file_at(linked, i)->key, g_free);
     linked->known = TRUE;
   }
@@ -85,12 +86,13 @@ static void judged(Sim *sim, const SimLinkedAsk *ask, const QfsRequest *request)
   }
   gboolean possible = status == QFS_OK || status == QFS_NOT_FOUND || status == QFS_EXISTS ||
                       (status == QFS_INVALID && ask->kind == WRITE);
-  SIM_CHECK(sim, possible, "operation %d on linked%u, linked%u: %s", ask->kind, ask->a, ask->b, qfs_status_name(status));
+  SIM_CHECK(sim, possible, "operation %d on linked%u, linked%u: %s", ask->kind, ask->a, ask->b,
+            qfs_status_name(status));
   if (!linked->known)
     return;
   const QfsStatus wanted = sim_linked_expected(linked, ask);
-  SIM_CHECK(sim, status == wanted, "operation %d on linked%u, linked%u: %s, not %s", ask->kind, ask->a, ask->b,
-            qfs_status_name(status), qfs_status_name(wanted));
+  SIM_CHECK(sim, status == wanted, "operation %d on linked%u, linked%u: %s, not %s", ask->kind,
+            ask->a, ask->b, qfs_status_name(status), qfs_status_name(wanted));
   if (status != QFS_OK)
     return;
   if (ask->kind == READ)
@@ -102,8 +104,8 @@ static void answered(QfsRequest *request, gpointer data) {
   SimLinkedAsk *ask = data;
   Sim *sim = ask->sim;
   SimLinked *linked = sim->linked;
-  SIM_TRACE(sim, "linked: %s%d %u %u: %s", ask->learns ? "learning " : "", ask->kind, ask->a, ask->b,
-            qfs_status_name(request->status));
+  SIM_TRACE(sim, "linked: %s%d %u %u: %s", ask->learns ? "learning " : "", ask->kind, ask->a,
+            ask->b, qfs_status_name(request->status));
   linked->busy--;
   sim_linked_note_power_loss(sim);
   if (!ask->learns)
@@ -145,28 +147,34 @@ static guint new_value(SimLinked *linked) {
 }
 
 static QfsRequest *request_of(SimLinked *linked, SimLinkedAsk *ask) {
-  static const QfsRequestType types[] = {[MAKE] = QFS_REQUEST_WRITE,    [WRITE] = QFS_REQUEST_WRITE,
-                                         [LINK] = QFS_REQUEST_LINK,     [UNLINK] = QFS_REQUEST_REMOVE,
-                                         [RENAME] = QFS_REQUEST_RENAME, [EXCHANGE] = QFS_REQUEST_RENAME,
-                                         [WHITEOUT] = QFS_REQUEST_RENAME,
-                                         [READ] = QFS_REQUEST_GET};
+  static const QfsRequestType types[] = {
+      [MAKE] = QFS_REQUEST_WRITE,      [WRITE] = QFS_REQUEST_WRITE,
+      [LINK] = QFS_REQUEST_LINK,       [UNLINK] = QFS_REQUEST_REMOVE,
+      [RENAME] = QFS_REQUEST_RENAME,   [EXCHANGE] = QFS_REQUEST_RENAME,
+      [WHITEOUT] = QFS_REQUEST_RENAME, [READ] = QFS_REQUEST_GET};
   g_autofree char *a = sim_linked_name(ask->a);
   QfsRequest *request = qfs_request_new(types[ask->kind], a, answered, ask);
   if (ask->kind == MAKE || ask->kind == WRITE) {
-    request->flags = QFS_WRITE_REPLACE | (ask->kind == MAKE ? QFS_WRITE_CREATE | QFS_WRITE_EXCLUSIVE : 0);
+    request->flags =
+        QFS_WRITE_REPLACE | (ask->kind == MAKE ? QFS_WRITE_CREATE | QFS_WRITE_EXCLUSIVE : 0);
     request->attr.mode = S_IFREG | 0644;
     ask->value = new_value(linked);
-    request->data = sim_value_bytes(SIM_LINKED_VALUE_BASE + ask->value, g_array_index(linked->values, gsize, ask->value));
-    if (ask->kind == WRITE && g_bytes_get_size(request->data) >= 100000 && sim_random_percent(&linked->random, 50))
+    request->data = sim_value_bytes(SIM_LINKED_VALUE_BASE + ask->value,
+                                    g_array_index(linked->values, gsize, ask->value));
+    if (ask->kind == WRITE && g_bytes_get_size(request->data) >= 100000 &&
+        sim_random_percent(&linked->random, 50))
       stage(request);
   } else if (ask->kind == UNLINK) {
     request->flags = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
   } else if (ask->kind != READ) {
     request->key2 = sim_linked_name(ask->b);
-    request->flags = ask->kind == EXCHANGE ? QFS_RENAME_EXCHANGE : ask->kind == WHITEOUT ? QFS_RENAME_WHITEOUT : 0;
+    request->flags = ask->kind == EXCHANGE   ? QFS_RENAME_EXCHANGE
+                     : ask->kind == WHITEOUT ? QFS_RENAME_WHITEOUT
+                                             : 0;
     request->attr.mode = S_IFCHR;
   }
-  if ((ask->kind == UNLINK || ask->kind == RENAME || ask->kind == WHITEOUT) && sim_random_percent(&linked->random, 50)) {
+  if ((ask->kind == UNLINK || ask->kind == RENAME || ask->kind == WHITEOUT) &&
+      sim_random_percent(&linked->random, 50)) {
     request->keep = g_strdup_printf("/orphan/%u", linked->values->len);
     g_array_append_val(linked->values, ((gsize){0})); /* no number is used again */
     ask->keep = g_strdup(request->keep);
@@ -193,15 +201,16 @@ static QfsRequest *learning_request(SimLinked *linked, SimLinkedAsk *ask) {
 static void choose_names(SimLinked *linked, SimLinkedAsk *ask) {
   for (guint tries = 0; tries < 4; tries++) {
     ask->a = sim_random_below(&linked->random, SIM_LINKED_NAMES);
-    ask->b = (ask->a + 1 + sim_random_below(&linked->random, SIM_LINKED_NAMES - 1)) % SIM_LINKED_NAMES;
+    ask->b =
+        (ask->a + 1 + sim_random_below(&linked->random, SIM_LINKED_NAMES - 1)) % SIM_LINKED_NAMES;
     if (sim_linked_expected(linked, ask) == QFS_OK)
       return;
   }
 }
 
 static void on_turn(Sim *sim, gpointer unused) {
-  static const guint weights[] = {
-      [MAKE] = 18, [WRITE] = 11, [LINK] = 26, [UNLINK] = 17, [RENAME] = 9, [WHITEOUT] = 5, [EXCHANGE] = 4, [READ] = 10};
+  static const guint weights[] = {[MAKE] = 18,  [WRITE] = 11,   [LINK] = 26,    [UNLINK] = 17,
+                                  [RENAME] = 9, [WHITEOUT] = 5, [EXCHANGE] = 4, [READ] = 10};
   SimLinked *linked = sim->linked;
   if (!linked->active || linked->left == 0)
     return;
@@ -237,11 +246,14 @@ void sim_linked_start(Sim *sim) {
     again(sim);
 }
 
-static gboolean is_idle(Sim *sim) { return sim->linked->busy == 0; }
+static gboolean is_idle(Sim *sim) {
+  return sim->linked->busy == 0;
+}
 
 void sim_linked_stop(Sim *sim) {
   if (sim->linked == NULL)
     return;
   sim->linked->active = FALSE;
-  SIM_CHECK(sim, sim_run_until(sim, is_idle, 60 * SIM_SECOND), "the linking clients' requests have no end");
+  SIM_CHECK(sim, sim_run_until(sim, is_idle, 60 * SIM_SECOND),
+            "the linking clients' requests have no end");
 }

@@ -1,13 +1,18 @@
-/* linked_known.c - what the names of linked files must be, as far as that is known. See linked.h. */
+/* linked_known.c - what the names of linked files must be, as far as that is known. See
+ * linked.h. */
 #include "linked_private.h"
 
 #include "check.h"
 
 #include <string.h>
 
-char *sim_linked_name(guint i) { return g_strdup_printf(i % 2 == 0 ? "linked%u" : "+linked%u", i); }
+char *sim_linked_name(guint i) {
+  return g_strdup_printf(i % 2 == 0 ? "linked%u" : "+linked%u", i);
+}
 
-gboolean sim_linked_is_own_key(const char *key) { return g_str_has_prefix(key, QFS_LINK_DIR "/"); }
+gboolean sim_linked_is_own_key(const char *key) {
+  return g_str_has_prefix(key, QFS_LINK_DIR "/");
+}
 
 /* ---- what is known ---- */
 
@@ -41,7 +46,9 @@ static guint new_file(SimLinked *linked, guint value) {
   return linked->files->len - 1;
 }
 
-SimLinkedFile *sim_linked_file_at(const SimLinked *linked, guint name) { return linked->files->pdata[linked->name[name]]; }
+SimLinkedFile *sim_linked_file_at(const SimLinked *linked, guint name) {
+  return linked->files->pdata[linked->name[name]];
+}
 
 static void lose(SimLinked *linked, guint name, const SimLinkedAsk *ask) {
   const guint file = linked->name[name];
@@ -49,7 +56,8 @@ static void lose(SimLinked *linked, guint name, const SimLinkedAsk *ask) {
   if (file == SIM_LINKED_NONE || ask->keep == NULL || sim_linked_count(linked, file) > 0)
     return;
   SimOrphan *orphan = g_new(SimOrphan, 1);
-  *orphan = (SimOrphan){g_strdup(ask->keep), ((const SimLinkedFile *)linked->files->pdata[file])->value, TRUE};
+  *orphan = (SimOrphan){g_strdup(ask->keep),
+                        ((const SimLinkedFile *)linked->files->pdata[file])->value, TRUE};
   g_ptr_array_add(linked->orphans, orphan);
 }
 
@@ -104,21 +112,24 @@ void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record) {
   SimLinkedFile *file = sim_linked_file_at(linked, i);
   const guint n = sim_linked_count(linked, linked->name[i]);
   SIM_CHECK(sim, record->attr.size == g_array_index(linked->values, gsize, file->value),
-            "%s has %" G_GUINT64_FORMAT " bytes, and not the value %u", name, record->attr.size, file->value);
-  SIM_CHECK(sim, (record->kind == QFS_KIND_SPECIAL) == (file->value == SIM_LINKED_WHITEOUT), "%s is of kind %d", name,
-            record->kind);
+            "%s has %" G_GUINT64_FORMAT " bytes, and not the value %u", name, record->attr.size,
+            file->value);
+  SIM_CHECK(sim, (record->kind == QFS_KIND_SPECIAL) == (file->value == SIM_LINKED_WHITEOUT),
+            "%s is of kind %d", name, record->kind);
   if (!sim_linked_is_own_key(record->key)) {
-    SIM_CHECK(sim, n == 1 && strcmp(record->key, name) == 0, "%s is at %s, and has %u names", name, record->key, n);
+    SIM_CHECK(sim, n == 1 && strcmp(record->key, name) == 0, "%s is at %s, and has %u names", name,
+              record->key, n);
     return;
   }
   SIM_CHECK(sim, record->attr.nlink == n, "%s counts %u names of %u", name, record->attr.nlink, n);
-  SIM_CHECK(sim, file->key == NULL || strcmp(file->key, record->key) == 0, "%s is at %s, not at %s", name, record->key,
-            file->key);
+  SIM_CHECK(sim, file->key == NULL || strcmp(file->key, record->key) == 0, "%s is at %s, not at %s",
+            name, record->key, file->key);
   if (file->key == NULL)
     file->key = g_strdup(record->key);
 }
 
-/* ---- learning: every name's turn comes, so that nothing asked for earlier is still to come; then all are read ---- */
+/* ---- learning: every name's turn comes, so that nothing asked for earlier is still to come; then
+ * all are read ---- */
 
 gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *record) {
   if (record == NULL) {
@@ -126,7 +137,8 @@ gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *re
     return FALSE;
   }
   for (guint k = 0; k < i; k++)
-    if (linked->name[k] != SIM_LINKED_NONE && g_strcmp0(sim_linked_file_at(linked, k)->key, record->key) == 0) {
+    if (linked->name[k] != SIM_LINKED_NONE &&
+        g_strcmp0(sim_linked_file_at(linked, k)->key, record->key) == 0) {
       linked->name[i] = linked->name[k];
       return TRUE;
     }
@@ -135,16 +147,21 @@ gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *re
   return TRUE;
 }
 
-/* Which value it is: by its bytes if they are there, else by its size, which each value has for itself. */
+/* Which value it is: by its bytes if they are there, else by its size, which each value has for
+ * itself. */
 void sim_linked_identify(Sim *sim, guint i, const QfsRecord *record) {
   SimLinked *linked = sim->linked;
   guint found = SIM_LINKED_NONE;
   for (guint v = 0; v < linked->values->len && found == SIM_LINKED_NONE; v++)
     if (g_array_index(linked->values, gsize, v) == record->attr.size)
       found = v;
-  SIM_CHECK(sim, found != SIM_LINKED_NONE, "nobody wrote %" G_GUINT64_FORMAT " bytes to %s", record->attr.size, record->key);
-  SIM_CHECK(sim, sim_linked_file_at(linked, i)->value == SIM_LINKED_NONE || sim_linked_file_at(linked, i)->value == found,
-            "%s has the value %u by one name and %u by another", record->key, sim_linked_file_at(linked, i)->value, found);
+  SIM_CHECK(sim, found != SIM_LINKED_NONE, "nobody wrote %" G_GUINT64_FORMAT " bytes to %s",
+            record->attr.size, record->key);
+  SIM_CHECK(sim,
+            sim_linked_file_at(linked, i)->value == SIM_LINKED_NONE ||
+                sim_linked_file_at(linked, i)->value == found,
+            "%s has the value %u by one name and %u by another", record->key,
+            sim_linked_file_at(linked, i)->value, found);
   sim_linked_file_at(linked, i)->value = found;
 }
 
@@ -156,6 +173,7 @@ void sim_linked_check_counts(Sim *sim, const QfsRecord *const *records) {
     const guint n = sim_linked_count(linked, linked->name[i]);
     SIM_CHECK(sim, records[i]->attr.nlink == (sim_linked_is_own_key(records[i]->key) ? n : 0),
               "%s counts %u names, and has %u", records[i]->key, records[i]->attr.nlink, n);
-    SIM_CHECK(sim, sim_linked_is_own_key(records[i]->key) || n == 1, "%s is at a name, and has %u", records[i]->key, n);
+    SIM_CHECK(sim, sim_linked_is_own_key(records[i]->key) || n == 1, "%s is at a name, and has %u",
+              records[i]->key, n);
   }
 }

@@ -1,5 +1,5 @@
-/* linked_private.h - what the files of the linking clients share: linked.c (the clients), linked_known.c (what must be so),
- * linked_rest.c (whether it is, at rest). See linked.h. */
+/* linked_private.h - what the files of the linking clients share: linked.c (the clients),
+ * linked_known.c (what must be so), linked_rest.c (whether it is, at rest). See linked.h. */
 #pragma once
 
 #include "linked.h"
@@ -12,8 +12,8 @@
 #define SIM_LINKED_WHITEOUT 0
 
 typedef struct {
-  guint value;  /* index in values */
-  char *key;    /* its own; NULL: it has one name only, or its key is not known */
+  guint value; /* index in values */
+  char *key;   /* its own; NULL: it has one name only, or its key is not known */
 } SimLinkedFile;
 
 typedef struct {
@@ -25,14 +25,15 @@ typedef struct {
 struct SimLinked {
   SimRandom random;
   gboolean active, wild;
-  guint busy;         /* clients whose request is under way */
-  guint left;         /* operations still to begin */
-  gboolean known;     /* what follows is so */
-  guint name[SIM_LINKED_NAMES];  /* index of its file, or SIM_LINKED_NONE */
-  GPtrArray *files;   /* SimLinkedFile, also those that are gone */
-  guint learning;     /* names whose turn came, then names read; restarts at 0 */
+  guint busy;                   /* clients whose request is under way */
+  guint left;                   /* operations still to begin */
+  gboolean known;               /* what follows is so */
+  guint name[SIM_LINKED_NAMES]; /* index of its file, or SIM_LINKED_NONE */
+  GPtrArray *files;             /* SimLinkedFile, also those that are gone */
+  guint learning;               /* names whose turn came, then names read; restarts at 0 */
   guint power_losses;
-  GArray *values;     /* gsize: sizes of all values ever written; their numbers count from SIM_LINKED_VALUE_BASE */
+  /* gsize: sizes of all values ever written; their numbers count from SIM_LINKED_VALUE_BASE */
+  GArray *values;
   GPtrArray *orphans; /* SimOrphan */
 };
 
@@ -42,7 +43,7 @@ typedef struct {
   Sim *sim;
   SimLinkedKind kind;
   guint a, b, value; /* of what it learns: how much had been learnt */
-  gboolean learns; /* not of the workload */
+  gboolean learns;   /* not of the workload */
   char *keep;
 } SimLinkedAsk;
 

@@ -25,7 +25,8 @@ static struct {
 
 typedef struct {
   guint64 seeds, failed, sqlite, waiting;
-  guint64 operations, acked_puts, gets, crashes, node_crashes, lost, faults, events, hedged, trusted, prolonged;
+  guint64 operations, acked_puts, gets, crashes, node_crashes, lost, faults, events, hedged,
+      trusted, prolonged;
   guint64 linear_checked, linear_open;
   gint64 virtual_us;
   guint64 duplicated;
@@ -141,18 +142,19 @@ static void print_fault_counts(const Totals *t) {
 
 static void print_totals(const Totals *t, gint64 real_us) {
   double n = (double)MAX(t->seeds, 1);
-  printf(
-      "# per seed: %.0f operations, %.0f acknowledged puts, %.0f gets, %.1f crashes, %.1f node "
-      "crashes, "
-      "%.0f lost messages, %.1f hedged reads, %.1f to be trusted, %.1f faults, %.0f events, %.1f s; %" G_GUINT64_FORMAT
-      " histories in order, %" G_GUINT64_FORMAT " undecided, %" G_GUINT64_FORMAT
-      " answers later than usual\n",
-      (double)t->operations / n, (double)t->acked_puts / n, (double)t->gets / n,
-      (double)t->crashes / n, (double)t->node_crashes / n, (double)t->lost / n,
-      (double)t->hedged / n, (double)t->trusted / n, (double)t->faults / n, (double)t->events / n,
-      (double)t->virtual_us / n / SIM_SECOND, t->linear_checked, t->linear_open, t->prolonged);
+  printf("# per seed: %.0f operations, %.0f acknowledged puts, %.0f gets, %.1f crashes, %.1f node "
+         "crashes, "
+         "%.0f lost messages, %.1f hedged reads, %.1f to be trusted, %.1f faults, %.0f events, "
+         "%.1f s; %" G_GUINT64_FORMAT " histories in order, %" G_GUINT64_FORMAT
+         " undecided, %" G_GUINT64_FORMAT " answers later than usual\n",
+         (double)t->operations / n, (double)t->acked_puts / n, (double)t->gets / n,
+         (double)t->crashes / n, (double)t->node_crashes / n, (double)t->lost / n,
+         (double)t->hedged / n, (double)t->trusted / n, (double)t->faults / n,
+         (double)t->events / n, (double)t->virtual_us / n / SIM_SECOND, t->linear_checked,
+         t->linear_open, t->prolonged);
   if (t->waiting > 0)
-    printf("# %" G_GUINT64_FORMAT " seeds ended waiting for a disk that was lost beyond what must be survived\n",
+    printf("# %" G_GUINT64_FORMAT
+           " seeds ended waiting for a disk that was lost beyond what must be survived\n",
            t->waiting);
   if (arguments.verbose)
     print_fault_counts(t);
@@ -204,8 +206,8 @@ static int test_points(void) {
 static int trace_one(void) {
   SimJobsConfig config = jobs_config();
   SimResult result;
-  g_autofree char *why = sim_jobs_trace(&config, (guint64)arguments.seed,
-                                        arguments.trace ? stdout : NULL, &result);
+  g_autofree char *why =
+      sim_jobs_trace(&config, (guint64)arguments.seed, arguments.trace ? stdout : NULL, &result);
   print_seed((guint64)arguments.seed, &result);
   printf("# %s\n", why != NULL ? why : "passed");
   return why != NULL;

@@ -135,14 +135,18 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   return TRUE;
 }
 
-static gboolean mem_count_after(QfsReplica *self, guint64 after_seq, guint64 *out_records, guint64 *out_chunks,
-                                GError **error) {
-  const QfsChunk last = {
-      .seq = after_seq, .object = {G_MAXUINT64, G_MAXUINT64}, .index = G_MAXUINT64, .version = G_MAXUINT64};
+static gboolean mem_count_after(QfsReplica *self, guint64 after_seq, guint64 *out_records,
+                                guint64 *out_chunks, GError **error) {
+  const QfsChunk last = {.seq = after_seq,
+                         .object = {G_MAXUINT64, G_MAXUINT64},
+                         .index = G_MAXUINT64,
+                         .version = G_MAXUINT64};
   *out_records = *out_chunks = 0;
-  for (GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, NULL); at != NULL; at = g_tree_node_next(at))
+  for (GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, NULL); at != NULL;
+       at = g_tree_node_next(at))
     ++*out_records;
-  for (GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks_by_seq, &last); at != NULL; at = g_tree_node_next(at))
+  for (GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks_by_seq, &last); at != NULL;
+       at = g_tree_node_next(at))
     ++*out_chunks;
   return TRUE;
 }
@@ -175,7 +179,8 @@ static gboolean is_in(const char *key, const char *dir) {
 
 /* The record as listings return it: a long tail is of no use there. */
 static QfsRecord *listed(const QfsRecord *record) {
-  if (record->kind == QFS_KIND_SYMLINK || record->kind == QFS_KIND_LINK || g_bytes_get_size(record->tail) == 0)
+  if (record->kind == QFS_KIND_SYMLINK || record->kind == QFS_KIND_LINK ||
+      g_bytes_get_size(record->tail) == 0)
     return qfs_record_ref(record);
   QfsRecord *copy = qfs_record_copy(record);
   g_bytes_unref(copy->tail);
@@ -183,8 +188,9 @@ static QfsRecord *listed(const QfsRecord *record) {
   return copy;
 }
 
-static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *after, guint limit, gboolean whole,
-                                GPtrArray *out, gboolean *out_more, GError **error) {
+static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *after, guint limit,
+                                gboolean whole, GPtrArray *out, gboolean *out_more,
+                                GError **error) {
   g_autofree char *from = qfs_key_join(dir, after != NULL ? after : "");
   const guint start = out->len;
   guint n = 0;
@@ -203,7 +209,8 @@ static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *a
 
 static gboolean mem_numbered(QfsReplica *self, guint64 number, GPtrArray *out, GError **error) {
   const guint start = out->len;
-  for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL; at = g_tree_node_next(at)) {
+  for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
+       at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     if (!qfs_record_exists(row->record) || row->record->number != number)
       continue;
@@ -285,7 +292,8 @@ static gboolean is_chunk_readable(QfsReplica *self, const QfsChunk *chunk, GErro
   return FALSE;
 }
 
-static gboolean mem_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk **out_chunk, GError **error) {
+static gboolean mem_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk **out_chunk,
+                                GError **error) {
   const QfsChunk *found = g_tree_lookup(disk_of(self)->chunks, id);
   if (!is_chunk_readable(self, found, error))
     return FALSE;
@@ -293,10 +301,11 @@ static gboolean mem_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk *
   return TRUE;
 }
 
-static gboolean mem_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out_print, GError **error) {
+static gboolean mem_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out_print,
+                                GError **error) {
   const QfsChunk *found = g_tree_lookup(disk_of(self)->chunks, id);
-  *out_print = found != NULL ? qfs_chunk_checksum(found->object, found->index, found->version, found->seq,
-                                                  found->data)
+  *out_print = found != NULL ? qfs_chunk_checksum(found->object, found->index, found->version,
+                                                  found->seq, found->data)
                              : 0;
   return TRUE;
 }
@@ -308,8 +317,8 @@ static void set_chunk(QfsReplica *self, const QfsChunk *chunk) {
   mem_disk_set_chunk(writable(self), &row);
 }
 
-static gboolean mem_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print, const QfsChunk *chunk,
-                               gboolean *out_done, GError **error) {
+static gboolean mem_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 print,
+                               const QfsChunk *chunk, gboolean *out_done, GError **error) {
   guint64 found = 0;
   mem_chunk_print(self, id, &found, NULL);
   *out_done = found == print && (found != 0 || chunk != NULL);
@@ -320,8 +329,9 @@ static gboolean mem_chunk_mend(QfsReplica *self, const QfsChunk *id, guint64 pri
   return TRUE;
 }
 
-static gboolean mem_chunk_walk(QfsReplica *self, const QfsChunk *after, const QfsChunk *until, gboolean whole,
-                               guint limit, GPtrArray *out, GPtrArray *bad, gboolean *out_more, GError **error) {
+static gboolean mem_chunk_walk(QfsReplica *self, const QfsChunk *after, const QfsChunk *until,
+                               gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
+                               gboolean *out_more, GError **error) {
   GTree *chunks = disk_of(self)->chunks;
   GTreeNode *at = after != NULL ? g_tree_upper_bound(chunks, after) : g_tree_node_first(chunks);
   for (guint n = 0; at != NULL && n < limit; at = g_tree_node_next(at), n++) {

@@ -3,8 +3,8 @@
  *   create -> clients and faults -> heal -> all is quiet: owners agree -> as many nodes fail as may
  * fail at once, or one after another: everything still reads and writes -> heal, quiet, agree ->
  * every key changes
- *   -> quiet, agree -> restart, perhaps without nodes that were lost meanwhile -> the same -> tombstones go, and an old copy comes back -> every history has a
- *   linear order
+ *   -> quiet, agree -> restart, perhaps without nodes that were lost meanwhile -> the same ->
+ *   tombstones go, and an old copy comes back -> every history has a linear order
  */
 #include "check.h"
 #include "cluster/replicas/protocol/placement.h"
@@ -95,7 +95,7 @@ static void draw_size(Sim *sim) {
   static const struct {
     guint nodes, replicas, weight;
   } sizes[] = {{5, 3, 46}, {3, 2, 10}, {3, 3, 10}, {4, 2, 6}, {7, 4, 6},
-               {1, 1, 4},  {2, 1, 4},  {5, 5, 5},  {7, 3, 5},  {7, 5, 4}};
+               {1, 1, 4},  {2, 1, 4},  {5, 5, 5},  {7, 3, 5}, {7, 5, 4}};
   guint roll = sim_random_below(&sim->random, 100);
   guint i = 0;
   while (roll >= sizes[i].weight)
@@ -125,7 +125,8 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
   sim->reorder = sim_random_percent(&sim->random, 20);
   sim->fast = sim_random_percent(&sim->random, 25);
   sim->latency_us = sim_random_spread(&sim->random, 10, 2 * SIM_MS);
-  sim->read_us = sim_random_percent(&sim->random, 60) ? 40 : sim_random_spread(&sim->random, 40, 50 * SIM_MS);
+  sim->read_us =
+      sim_random_percent(&sim->random, 60) ? 40 : sim_random_spread(&sim->random, 40, 50 * SIM_MS);
   sim->ghost_percent = sim_random_percent(&sim->random, 50) ? 50 : 0;
   sim->config = (QfsCoordinatorConfig){.nodes = sim->nodes_n,
                                        .replicas = sim->replicas_k,
@@ -148,8 +149,7 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
     sim->node[i].number = i;
     sim->node[i].inbox = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_message_free);
     sim->node[i].service_us = sim_random_spread(&sim->random, 50, 4 * SIM_MS);
-    sim_disk_init(&sim->disk[i], sim, i,
-                  sim->sqlite ? g_strdup_printf("node-%u", i) : NULL);
+    sim_disk_init(&sim->disk[i], sim, i, sim->sqlite ? g_strdup_printf("node-%u", i) : NULL);
   }
   result->nodes = sim->nodes_n;
   result->replicas = sim->replicas_k;
@@ -217,8 +217,8 @@ static gboolean no_intents(Sim *sim) {
   return sim_intents_left(sim, &node) == 0;
 }
 
-/* A batch that is over leaves no intent, or a later start would roll it forward once more. Removing them is not
- * waited for where the coordinator says that it is quiet. */
+/* A batch that is over leaves no intent, or a later start would roll it forward once more. Removing
+ * them is not waited for where the coordinator says that it is quiet. */
 static void wait_for_intents(Sim *sim) {
   guint node = 0;
   if (sim_run_until(sim, no_intents, 5 * SIM_SECOND))
@@ -237,9 +237,9 @@ static guint in_sync_size(Sim *sim) {
   return qfs_set_size(newest.in_sync);
 }
 
-/* Beyond what must be survived lost disks may have had the only copies that were left: the store then waits for good
- * (promise 7), and tells for which nodes: each of them did lose something, or never had anything yet, and so did W or more,
- * or all in-sync nodes. */
+/* Beyond what must be survived lost disks may have had the only copies that were left: the store
+ * then waits for good (promise 7), and tells for which nodes: each of them did lose something, or
+ * never had anything yet, and so did W or more, or all in-sync nodes. */
 static gboolean may_wait_for_good(Sim *sim) {
   QfsNodeSet nodes = sim->coordinator != NULL ? qfs_coordinator_waits_for(sim->coordinator) : 0;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
@@ -265,7 +265,8 @@ static void end_run(Sim *sim) {
   sim->result->finished = TRUE;
 }
 
-/* Promise 7: the operator accepts the loss, of the nodes that the store names; then it goes on, with what is left. */
+/* Promise 7: the operator accepts the loss, of the nodes that the store names; then it goes on,
+ * with what is left. */
 static void accept_loss(Sim *sim) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   sim->loss_accepted = TRUE;
@@ -274,7 +275,8 @@ static void accept_loss(Sim *sim) {
     sim_run_for(sim, SIM_SECOND);
     if (sim->now_us > deadline_us) {
       describe(sim);
-      sim_fail(sim, "not at rest %d s after all lost nodes were evicted", (int)(QUIET_TIMEOUT_US / SIM_SECOND));
+      sim_fail(sim, "not at rest %d s after all lost nodes were evicted",
+               (int)(QUIET_TIMEOUT_US / SIM_SECOND));
     }
   }
   SIM_TRACE(sim, "at rest after lost nodes were evicted");
@@ -288,7 +290,8 @@ static gboolean come_to_rest(Sim *sim, const char *when) {
   gint64 scrub_us = sim->now_us;
   while (!sim_all_is_well(sim)) {
     /* Where everything is read from time to time, no command is needed. */
-    if (sim->config.scrub_period_s == 0 && sim->now_us >= scrub_us && sim_faults_rows_are_bad(sim)) {
+    if (sim->config.scrub_period_s == 0 && sim->now_us >= scrub_us &&
+        sim_faults_rows_are_bad(sim)) {
       sim_daemon_scrub(sim);
       scrub_us = sim->now_us + 10 * SIM_SECOND;
     }
@@ -324,7 +327,8 @@ static void remove_some(Sim *sim) {
     if (key->class == SIM_KEY_DIRECTORY || sim_random_percent(&sim->random, 50))
       continue;
     SimOp *op = sim_clients_remove(sim, key);
-    SIM_CHECK(sim, op->outcome == SIM_APPLIED || op->status == QFS_NOT_FOUND, "%s", sim_op_text(op));
+    SIM_CHECK(sim, op->outcome == SIM_APPLIED || op->status == QFS_NOT_FOUND, "%s",
+              sim_op_text(op));
   }
 }
 
@@ -335,7 +339,8 @@ static void read_everything(Sim *sim, const char *when) {
   }
 }
 
-/* Promise 6: what a replica had before the deletes does not come back, though the deletes are forgotten. */
+/* Promise 6: what a replica had before the deletes does not come back, though the deletes are
+ * forgotten. */
 static void restore_after_collecting(Sim *sim) {
   guint number = 1 + sim_random_below(&sim->random, sim->nodes_n);
   sim_disk_keep_copy(&sim->disk[number]);
@@ -351,11 +356,13 @@ static gboolean others_are_well(Sim *sim) {
   return sim_all_is_well_but_held(sim);
 }
 
-/* Promise 6: deletes are forgotten without a node that was given up, and what it had does not come back with it. */
+/* Promise 6: deletes are forgotten without a node that was given up, and what it had does not come
+ * back with it. */
 static void evict_before_collecting(Sim *sim) {
   sim_faults_evict_one(sim);
   sim_run_for(sim, TAKE_OVER_US);
-  SIM_CHECK(sim, sim_run_until(sim, others_are_well, QUIET_TIMEOUT_US), "the others do not settle after a node was evicted");
+  SIM_CHECK(sim, sim_run_until(sim, others_are_well, QUIET_TIMEOUT_US),
+            "the others do not settle after a node was evicted");
   remove_some(sim);
   sim_daemon_collect(sim);
   sim_run_for(sim, 12 * SIM_SECOND);
@@ -374,8 +381,8 @@ static void change_everything(Sim *sim, const char *when) {
   }
 }
 
-/* Promise 5: what no number explains is found by comparing all holders, and mended; before that a lost chunk
- * row is nothing that a reader or a writer sees. */
+/* Promise 5: what no number explains is found by comparing all holders, and mended; before that a
+ * lost chunk row is nothing that a reader or a writer sees. */
 static void plant_and_scrub(Sim *sim) {
   if (sim_random_percent(&sim->random, 50))
     return;
@@ -404,8 +411,10 @@ static void plant_and_scrub(Sim *sim) {
 }
 
 static void clients_and_faults(Sim *sim) {
-  /* SQLite takes twenty times as long: such seeds are shorter, and there are more of them for that. */
-  guint operations = sim->sqlite ? 60 + sim_random_below(&sim->random, 80) : 220 + sim_random_below(&sim->random, 160);
+  /* SQLite takes twenty times as long: such seeds are shorter, and there are more of them for
+   * that. */
+  guint operations = sim->sqlite ? 60 + sim_random_below(&sim->random, 80)
+                                 : 220 + sim_random_below(&sim->random, 160);
   gint64 begin_us = sim->now_us;
   sim_clients_start(sim, operations);
   sim_walk_start(sim);
@@ -451,7 +460,6 @@ static void fail_at_once(Sim *sim) {
   sim_faults_stop(sim);
   come_to_rest(sim, "nodes were down");
 }
-
 
 /* Promise 7: and so may any minority, one after another with settling in between. */
 static void fail_in_turn(Sim *sim) {

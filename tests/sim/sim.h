@@ -2,7 +2,8 @@
  *
  * Owns: the event loop, and the struct that the parts share. Parts:
  *   env_sim.c                 QfsEnv: clocks, links between coordinator and nodes, direct reads
- *   daemon.c                  lives of the daemon and of node processes: start, kill -9, power loss, crash of a node
+ *   daemon.c                  lives of the daemon and of node processes: start, kill -9, power
+ *                             loss, crash of a node
  *   disk*.c, fault_replica.c  storage with faults
  *   mem_disk.c, mem_replica.c the storage model            sim_vfs.c    files under SQLite
  *   workload.c, client.c      clients                      content.c    what they write
@@ -50,11 +51,12 @@ typedef struct {
   char message[1024];
   guint nodes, replicas;
   gboolean sqlite;
-  guint64 operations, acked_puts, gets, crashes, node_crashes, lost, faults, events, hedged, trusted, prolonged;
+  guint64 operations, acked_puts, gets, crashes, node_crashes, lost, faults, events, hedged,
+      trusted, prolonged;
   gint64 virtual_us;
   guint64 digest, lines;
-  guint linear_checked, linear_open; /* histories decided, and given up at the bound */
-  guint64 duplicated;                /* messages that arrived twice */
+  guint linear_checked, linear_open;      /* histories decided, and given up at the bound */
+  guint64 duplicated;                     /* messages that arrived twice */
   guint fault_count[SIM_FAULT_KINDS_MAX]; /* by kind: sim_fault_name */
 } SimResult;
 
@@ -70,17 +72,18 @@ typedef struct {
 typedef struct {
   guint number;
   gboolean started;
-  guint64 process;    /* the incarnation that it was started as */
+  guint64 process;                /* the incarnation that it was started as */
   guint64 quarantine_incarnation; /* in which its replica was set aside by command */
-  QfsNode *node;      /* NULL: not open */
-  QfsReplica *reader; /* for direct reads; opened when first used */
-  GPtrArray *inbox;   /* QfsMessage that arrived */
-  gboolean working;   /* an event to look at the inbox, or to idle, is on its way */
-  gint64 service_us;  /* upper bound of the time to serve a batch */
-  gint64 busy_us;     /* ... and so much more, or half of that; 0: none */
-  gint64 hangs_until_us, unread_until_us; /* its disk does nothing, and is not even read, before that */
-  gint64 replied_us;  /* its latest answer arrived */
-  SimLink to, from;   /* seen from the coordinator */
+  QfsNode *node;                  /* NULL: not open */
+  QfsReplica *reader;             /* for direct reads; opened when first used */
+  GPtrArray *inbox;               /* QfsMessage that arrived */
+  gboolean working;               /* an event to look at the inbox, or to idle, is on its way */
+  gint64 service_us;              /* upper bound of the time to serve a batch */
+  gint64 busy_us;                 /* ... and so much more, or half of that; 0: none */
+  /* its disk does nothing, and is not even read, before that */
+  gint64 hangs_until_us, unread_until_us;
+  gint64 replied_us; /* its latest answer arrived */
+  SimLink to, from;  /* seen from the coordinator */
 } SimNode;
 
 typedef struct SimHistory SimHistory;
@@ -103,28 +106,29 @@ struct Sim {
   SimTrace trace;
   SimQueue queue;
   gint64 now_us;
-  guint nodes_n, replicas_k;     /* what the store is to have */
-  guint asked_n, asked_in;       /* N that the daemon was asked for last, and in which life */
-  guint former_n, former_k;      /* the least since it was last at rest with what it was to have */
-  guint nodes_all;               /* nodes that there may ever be */
+  guint nodes_n, replicas_k; /* what the store is to have */
+  guint asked_n, asked_in;   /* N that the daemon was asked for last, and in which life */
+  guint former_n, former_k;  /* the least since it was last at rest with what it was to have */
+  guint nodes_all;           /* nodes that there may ever be */
   gboolean sqlite;
-  gboolean reorder;  /* links may overtake */
-  gboolean fast;     /* clients hardly think, and faults come as fast */
-  gint64 latency_us; /* usual upper bound */
-  gint64 read_us;    /* the same for each half of a direct read */
+  gboolean reorder;    /* links may overtake */
+  gboolean fast;       /* clients hardly think, and faults come as fast */
+  gint64 latency_us;   /* usual upper bound */
+  gint64 read_us;      /* the same for each half of a direct read */
   guint ghost_percent; /* of repeated messages: the copy arrives much later */
 
   /* the daemon */
   QfsCoordinator *coordinator; /* NULL: not running */
   QfsCoordinatorConfig config; /* its nodes: those that store.conf knows of */
-  gboolean closing;         /* shutting down in good order */
-  guint run;                /* which life of the daemon, from 1 */
-  gint64 monotonic_base_us; /* virtual time at which this boot's monotonic clock read 0 */
+  gboolean closing;            /* shutting down in good order */
+  guint run;                   /* which life of the daemon, from 1 */
+  gint64 monotonic_base_us;    /* virtual time at which this boot's monotonic clock read 0 */
   gint64 wall_offset_ms;
   gint64 greatest_wall_ms; /* ever shown */
   gint64 wake_us;          /* G_MAXINT64: none */
   guint64 wake_id;
-  gboolean loss_accepted;  /* what was acknowledged may be lost from here on: the operator gave it up */
+  /* what was acknowledged may be lost from here on: the operator gave it up */
+  gboolean loss_accepted;
   gboolean collect_forced; /* tombstones are collected whatever their age */
   gint64 hung_until_us;    /* some disk hung last then */
   guint power_losses;
@@ -136,7 +140,7 @@ struct Sim {
   SimHistory *history;
   SimClients *clients;
   SimFaults *faults;
-  SimWalk *walk; /* NULL: none in this seed */
+  SimWalk *walk;     /* NULL: none in this seed */
   SimLinked *linked; /* the same */
   SimAwaited awaited[SIM_MOMENTS_MAX];
 };

@@ -24,7 +24,8 @@ static void add_key(Story *story, const char *word) {
     story->key[story->n_keys++] = g_steal_pointer(&key);
 }
 
-/* Keys stand before their version (hot0@17), or in the name of an operation (op 17 write hot0 by ...). */
+/* Keys stand before their version (hot0@17), or in the name of an operation (op 17 write hot0 by
+ * ...). */
 static void find_keys(Story *story, const char *why) {
   g_auto(GStrv) words = g_strsplit_set(why, " \n", -1);
   for (guint i = 0; words[i] != NULL; i++) {
@@ -51,7 +52,8 @@ static gboolean names_a_key(const Story *story, const char *line) {
     return FALSE;
   for (guint i = 0; i < story->n_keys; i++) {
     gsize len = strlen(story->key[i]);
-    for (const char *at = strstr(line, story->key[i]); at != NULL; at = strstr(at + 1, story->key[i]))
+    for (const char *at = strstr(line, story->key[i]); at != NULL;
+         at = strstr(at + 1, story->key[i]))
       if (!g_ascii_isalnum(at[len]) && at[len] != '/' && at > line && !g_ascii_isalnum(at[-1]))
         return TRUE;
   }
@@ -59,9 +61,10 @@ static gboolean names_a_key(const Story *story, const char *line) {
 }
 
 static gboolean is_event(const char *line) {
-  static const char *const marks[] = {" fault",   " log: ",  " daemon ",    " power ",    " crashes",
-                                      " opens: ", " wiped",  " goes back ", " at rest ",  " status: ",
-                                      " damage",  " aside",  " clients ",   " history: ", " is gone"};
+  static const char *const marks[] = {" fault",    " log: ",     " daemon ", " power ",
+                                      " crashes",  " opens: ",   " wiped",   " goes back ",
+                                      " at rest ", " status: ",  " damage",  " aside",
+                                      " clients ", " history: ", " is gone"};
   for (guint i = 0; i < G_N_ELEMENTS(marks); i++)
     if (strstr(line, marks[i]) != NULL)
       return TRUE;
@@ -94,9 +97,13 @@ void sim_story_print(FILE *trace, const char *why, guint n, FILE *out) {
       keep(&story.key_lines, line, n);
     keep(&story.last, line, n);
   }
-  fprintf(out, "# Seconds, then what happened. N.I is incarnation I of node N; #C pairs a request with its "
-               "answer;\n# KEY@T is version T of KEY; [from, to] of an operation is its outcome and status.\n");
-  print_lines(&story.events, "what went wrong, lives and deaths, the store's log (the latest):", out);
+  fprintf(
+      out,
+      "# Seconds, then what happened. N.I is incarnation I of node N; #C pairs a request with its "
+      "answer;\n# KEY@T is version T of KEY; [from, to] of an operation is its outcome and "
+      "status.\n");
+  print_lines(&story.events,
+              "what went wrong, lives and deaths, the store's log (the latest):", out);
   for (guint i = 0; i < story.n_keys; i++)
     fprintf(out, "# key: %s\n", story.key[i]);
   print_lines(&story.key_lines, "everything about these keys (the latest):", out);

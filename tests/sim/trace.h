@@ -1,8 +1,9 @@
 /* trace.h - the readable record of one simulated run.
  *
  * Off (the default): nothing is formatted, a run costs nothing extra. A failing seed is run again
- * with the trace on; since the same seed gives the same run, nothing is lost. Two sinks: a file, line by line so
- * that a crash leaves them behind, and a digest of all lines (so that two runs compare as two numbers).
+ * with the trace on; since the same seed gives the same run, nothing is lost. Two sinks: a file,
+ * line by line so that a crash leaves them behind, and a digest of all lines (so that two runs
+ * compare as two numbers).
  */
 #pragma once
 
@@ -13,7 +14,7 @@
 
 typedef struct {
   gboolean on;
-  FILE *out;          /* NULL: not printed */
+  FILE *out; /* NULL: not printed */
   guint64 digest;
   guint64 lines;
 } SimTrace;

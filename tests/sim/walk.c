@@ -25,14 +25,16 @@ typedef struct {
 
 struct SimWalk {
   gboolean active, moving, making;
-  guint at;         /* index of its name; NAMES: not known */
+  guint at; /* index of its name; NAMES: not known */
   guint power_losses;
   GPtrArray *files; /* File */
   guint left;       /* moves still to be tried */
   guint next;       /* number of the next file: none is used again */
 };
 
-static SimRandom *dice(Sim *sim) { return &sim->random; }
+static SimRandom *dice(Sim *sim) {
+  return &sim->random;
+}
 
 static void file_free(gpointer data) {
   g_free(((File *)data)->key);
@@ -132,7 +134,8 @@ static void moved(QfsRequest *request, gpointer data) {
   walk->moving = FALSE;
   switch (request->status) {
   case QFS_OK:
-    SIM_CHECK(sim, !known || walk->at == move->from, "walk%u was moved, but it was at walk%u", move->from, walk->at);
+    SIM_CHECK(sim, !known || walk->at == move->from, "walk%u was moved, but it was at walk%u",
+              move->from, walk->at);
     walk->at = move->to;
     break;
   case QFS_NO_QUORUM:
@@ -142,15 +145,16 @@ static void moved(QfsRequest *request, gpointer data) {
     SIM_CHECK(sim, !known || walk->at != move->from, "walk%u was not found", move->from);
     break;
   case QFS_NOT_EMPTY:
-    SIM_CHECK(sim, !known || walk->at == move->to, "walk%u is not empty, but all of it should be at walk%u", move->to,
-              walk->at);
+    SIM_CHECK(sim, !known || walk->at == move->to,
+              "walk%u is not empty, but all of it should be at walk%u", move->to, walk->at);
     break;
   case QFS_UNKNOWN:
   case QFS_IO:
     walk->at = NAMES;
     break;
   default:
-    sim_fail(sim, "moving walk%u to walk%u: %s", move->from, move->to, qfs_status_name(request->status));
+    sim_fail(sim, "moving walk%u to walk%u: %s", move->from, move->to,
+             qfs_status_name(request->status));
   }
   qfs_request_free(request);
   again(sim, on_move);
@@ -168,9 +172,12 @@ static void on_move(Sim *sim, gpointer unused) {
   note_power_loss(sim);
   Move *move = g_new(Move, 1);
   move->sim = sim;
-  move->from = walk->at < NAMES && sim_random_percent(dice(sim), 90) ? walk->at : sim_random_below(dice(sim), NAMES);
+  move->from = walk->at < NAMES && sim_random_percent(dice(sim), 90)
+                   ? walk->at
+                   : sim_random_below(dice(sim), NAMES);
   move->to = (move->from + 1 + sim_random_below(dice(sim), NAMES - 1)) % NAMES;
-  g_autofree char *from = g_strdup_printf("walk%u", move->from), *to = g_strdup_printf("walk%u", move->to);
+  g_autofree char *from = g_strdup_printf("walk%u", move->from),
+                  *to = g_strdup_printf("walk%u", move->to);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, from, moved, move);
   request->key2 = g_strdup(to);
   walk->moving = TRUE;
@@ -189,8 +196,11 @@ static void made(QfsRequest *request, gpointer data) {
   Sim *sim = make->sim;
   SimWalk *walk = sim->walk;
   const gboolean is_refused = request->status == QFS_NO_QUORUM || request->status == QFS_NO_SPACE;
-  SIM_TRACE(sim, "%s in the walking directory: %s", make->file->key, qfs_status_name(request->status));
-  SIM_CHECK(sim, is_refused || request->status == QFS_OK || request->status == QFS_UNKNOWN || request->status == QFS_IO,
+  SIM_TRACE(sim, "%s in the walking directory: %s", make->file->key,
+            qfs_status_name(request->status));
+  SIM_CHECK(sim,
+            is_refused || request->status == QFS_OK || request->status == QFS_UNKNOWN ||
+                request->status == QFS_IO,
             "making %s: %s", make->file->key, qfs_status_name(request->status));
   walk->making = FALSE;
   note_power_loss(sim);
@@ -215,7 +225,8 @@ static void on_make(Sim *sim, gpointer unused) {
   note_power_loss(sim);
   Make *make = g_new(Make, 1);
   make->sim = sim;
-  make->file = file_new(walk, sim_random_percent(dice(sim), 30), sim_random_percent(dice(sim), 15) ? 100000 : 100);
+  make->file = file_new(walk, sim_random_percent(dice(sim), 30),
+                        sim_random_percent(dice(sim), 15) ? 100000 : 100);
   walk->making = TRUE;
   qfs_coordinator_submit(sim->coordinator, write_request(make->file, made, make));
 }
@@ -229,13 +240,16 @@ void sim_walk_start(Sim *sim) {
   again(sim, on_make);
 }
 
-static gboolean is_idle(Sim *sim) { return !sim->walk->moving && !sim->walk->making; }
+static gboolean is_idle(Sim *sim) {
+  return !sim->walk->moving && !sim->walk->making;
+}
 
 void sim_walk_stop(Sim *sim) {
   if (sim->walk == NULL)
     return;
   sim->walk->active = FALSE;
-  SIM_CHECK(sim, sim_run_until(sim, is_idle, 60 * SIM_SECOND), "the walking directory's requests have no end");
+  SIM_CHECK(sim, sim_run_until(sim, is_idle, 60 * SIM_SECOND),
+            "the walking directory's requests have no end");
 }
 
 /* ---- what is where ---- */
@@ -264,7 +278,9 @@ static guint64 number_at(Sim *sim, const char *key) {
   return number;
 }
 
-static gboolean is_there(Sim *sim, const char *key) { return number_at(sim, key) != 0; }
+static gboolean is_there(Sim *sim, const char *key) {
+  return number_at(sim, key) != 0;
+}
 
 static void check_bytes(Sim *sim, const char *key, const File *file) {
   QfsRequest *got = sim_ask(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
@@ -274,8 +290,8 @@ static void check_bytes(Sim *sim, const char *key, const File *file) {
   read->length = got->record->attr.size;
   sim_ask(sim, read);
   SIM_CHECK(sim, read->status == QFS_OK && sim_value_is(read->data, file->value, file->size),
-            "%s is not as it was written: %s, %" G_GUINT64_FORMAT " bytes", key, qfs_status_name(read->status),
-            got->record->attr.size);
+            "%s is not as it was written: %s, %" G_GUINT64_FORMAT " bytes", key,
+            qfs_status_name(read->status), got->record->attr.size);
   qfs_request_free(got);
   qfs_request_free(read);
 }
@@ -291,7 +307,8 @@ static void check_files_in(Sim *sim, guint64 number, const char *when) {
       continue;
     }
     File *file = find(sim->walk, entry->key);
-    SIM_CHECK(sim, file != NULL, "%s is there after %s, though it was refused or never made", entry->key, when);
+    SIM_CHECK(sim, file != NULL, "%s is there after %s, though it was refused or never made",
+              entry->key, when);
     check_bytes(sim, entry->key, file);
     file->certain = file->kept = TRUE;
   }
@@ -308,13 +325,15 @@ void sim_walk_check(Sim *sim, const char *when) {
     const guint64 number = number_at(sim, dir);
     if (number == 0)
       continue;
-    SIM_CHECK(sim, number == NUMBER, "walk%u is another directory after %s: %" G_GUINT64_FORMAT, name, when, number);
-    SIM_CHECK(sim, at == NAMES, "the directory is both at walk%u and walk%u after %s", at, name, when);
+    SIM_CHECK(sim, number == NUMBER, "walk%u is another directory after %s: %" G_GUINT64_FORMAT,
+              name, when, number);
+    SIM_CHECK(sim, at == NAMES, "the directory is both at walk%u and walk%u after %s", at, name,
+              when);
     at = name;
   }
   SIM_CHECK(sim, at < NAMES, "the walking directory is gone after %s", when);
-  SIM_CHECK(sim, walk->at == NAMES || walk->at == at, "the directory is at walk%u after %s, not at walk%u", at, when,
-            walk->at);
+  SIM_CHECK(sim, walk->at == NAMES || walk->at == at,
+            "the directory is at walk%u after %s, not at walk%u", at, when, walk->at);
   walk->at = at;
   check_files_in(sim, NUMBER, when);
   for (guint i = walk->files->len; i > 0; i--) {

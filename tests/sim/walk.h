@@ -1,8 +1,9 @@
-/* walk.h - a directory with files in it that walks from name to name, under everything that befalls the store.
+/* walk.h - a directory with files in it that walks from name to name, under everything that befalls
+ * the store.
  *
- * One client renames it between three names, another one makes files in it meanwhile. Checked, by what was
- * answered: it is at one name at a time, and wherever it is, all that is known to be in it is there, whole, and
- * nothing else is.
+ * One client renames it between three names, another one makes files in it meanwhile. Checked, by
+ * what was answered: it is at one name at a time, and wherever it is, all that is known to be in it
+ * is there, whole, and nothing else is.
  *
  * Takes part in some seeds of survivable faults; else every function does nothing.
  */

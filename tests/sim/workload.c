@@ -23,8 +23,9 @@ struct SimClients {
   GPtrArray *tokens, *children;
   SimKey *directory;
   SimKeyClass focus; /* keys of this class come up five times as often */
-  guint gather_percent; /* of operations that go where the latest one went: clients meet at one key */
-  guint gathered;       /* its index */
+  /* of operations that go where the latest one went: clients meet at one key */
+  guint gather_percent;
+  guint gathered; /* its index */
 };
 
 static SimRandom *dice(Sim *sim) {
@@ -202,7 +203,8 @@ static SimOp *choose_patched(SimClient *client, SimKey *key) {
     return op;
   }
   if (roll < 93) {
-    static const guint bare[] = {QFS_WRITE_ZERO, QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE, QFS_WRITE_GROW};
+    static const guint bare[] = {QFS_WRITE_ZERO, QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE,
+                                 QFS_WRITE_GROW};
     SimOp *op = begin(client, SIM_OP_ZERO, key);
     op->bare = bare[sim_random_below(dice(client->sim), G_N_ELEMENTS(bare))];
     op->count = (guint)sim_random_spread(dice(client->sim), 1, 250);
@@ -223,7 +225,8 @@ static SimOp *choose_token(SimClient *client, SimKey *key) {
   if (roll < 30)
     return begin(client, roll < 28 ? SIM_OP_GET : SIM_OP_NOTE, key);
   if (roll < 40) /* the first names, or those after one that is in use */
-    return sim_history_begin_list(sim, client->id, TOKEN_DIR, roll < 33 ? NULL : key->name + strlen(TOKEN_DIR "/"),
+    return sim_history_begin_list(sim, client->id, TOKEN_DIR,
+                                  roll < 33 ? NULL : key->name + strlen(TOKEN_DIR "/"),
                                   2 + sim_random_below(dice(sim), 8));
   if (roll < 60) {
     SimOp *op = begin_write(client, key);

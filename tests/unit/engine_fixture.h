@@ -37,7 +37,9 @@ static void set_up(Fixture *f, gconstpointer faults) {
   open_engine(f);
 }
 
-G_GNUC_UNUSED static void set_up_without_faults(Fixture *f, gconstpointer how) { set_up(f, NULL); }
+G_GNUC_UNUSED static void set_up_without_faults(Fixture *f, gconstpointer how) {
+  set_up(f, NULL);
+}
 
 static void tear_down(Fixture *f, gconstpointer data) {
   if (f->engine != NULL)
@@ -84,7 +86,8 @@ static QfsStatus run_request(Fixture *f, QfsRequest *request) {
   return request->status;
 }
 
-/* The key to which a path leads, newly allocated; directories above it are made. "#KEY" is a key itself. */
+/* The key to which a path leads, newly allocated; directories above it are made. "#KEY" is a key
+ * itself. */
 static char *key_of(Fixture *f, const char *path) {
   guint64 dir = QFS_ROOT_NUMBER;
   g_auto(GStrv) names = g_strsplit(path, "/", -1);
@@ -135,7 +138,8 @@ G_GNUC_UNUSED static char *get(Fixture *f, const char *path, QfsStatus *out_stat
 }
 
 /* Writes bytes in the middle of a value. */
-G_GNUC_UNUSED static QfsStatus patch(Fixture *f, const char *path, guint64 offset, const char *bytes) {
+G_GNUC_UNUSED static QfsStatus patch(Fixture *f, const char *path, guint64 offset,
+                                     const char *bytes) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
   request->offset = offset;

@@ -18,17 +18,21 @@ static struct {
   sqlite3_vfs vfs;
   sqlite3_vfs *real;
   int countdown; /* steps until the first failure; -1: none */
-  int code;      /* what a failing write answers; a failing sync answers IOERR_FSYNC, and never fails with SQLITE_FULL */
+  /* what a failing write answers; a failing sync answers IOERR_FSYNC, and never fails with
+   * SQLITE_FULL */
+  int code;
   gboolean syncs_only;
   gboolean lies; /* a write that fails has written all the same */
   gboolean once; /* only one step fails */
-  gboolean fails_commit; /* the write that ends the next commit in the log is done, and answers SQLITE_FULL */
-  gssize space;   /* by how many bytes files may grow; -1: without end */
+  /* the write that ends the next commit in the log is done, and answers SQLITE_FULL */
+  gboolean fails_commit;
+  gssize space;           /* by how many bytes files may grow; -1: without end */
   const char *unreadable; /* files whose names end so can't be read; NULL: none */
   const char *unopenable; /* ... can't be opened */
   guint syncs, reads, writes;
   const char *image_dir;
-  void (*before_read)(gpointer data); /* once, before the next read of a file whose name ends with */
+  /* once, before the next read of a file whose name ends with */
+  void (*before_read)(gpointer data);
   const char *before_read_of;
   gpointer before_read_data;
 } fault;
@@ -107,7 +111,8 @@ static gboolean fault_ends_commit(sqlite3_file *file, const void *from, int n) {
   FaultFile *self = (FaultFile *)file;
   const guint8 *head = from;
   const gboolean is_last = self->is_last;
-  self->is_last = g_str_has_suffix(self->name, "-wal") && n == 24 && (head[4] | head[5] | head[6] | head[7]) != 0;
+  self->is_last = g_str_has_suffix(self->name, "-wal") && n == 24 &&
+                  (head[4] | head[5] | head[6] | head[7]) != 0;
   return is_last;
 }
 

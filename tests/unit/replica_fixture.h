@@ -42,9 +42,10 @@ static inline void fixture_tear_down(Fixture *fixture, gconstpointer data) {
 static inline Fixture fixture_after_death(const Fixture *fixture) {
   Fixture left = {.dir = g_dir_make_tmp("qfs-left-XXXXXX", NULL)};
   /* Another process: closing a descriptor of a file here would drop SQLite's locks. */
-  g_autofree char *command = g_strdup_printf("for name in db db-wal db-redo db-data; do"
-                                             " [ ! -f '%s'/replica.$name ] || cp '%s'/replica.$name '%s' || exit 1; done",
-                                             fixture->dir, fixture->dir, left.dir);
+  g_autofree char *command =
+      g_strdup_printf("for name in db db-wal db-redo db-data; do"
+                      " [ ! -f '%s'/replica.$name ] || cp '%s'/replica.$name '%s' || exit 1; done",
+                      fixture->dir, fixture->dir, left.dir);
   g_assert_cmpint(system(command), ==, 0);
   return left;
 }
@@ -66,7 +67,8 @@ static inline QfsReplica *fixture_reader(Fixture *fixture) {
 static inline void settle(QfsReplica *replica) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   gboolean more;
-  g_assert_true(replica->ops->record_scan(replica, 0, NULL, 1, rows, &more, NULL)); /* a scan reads the tables alone */
+  /* a scan reads the tables alone */
+  g_assert_true(replica->ops->record_scan(replica, 0, NULL, 1, rows, &more, NULL));
 }
 
 /* Runs SQL as someone with the sqlite3 shell would, after everything went into the tables. */
@@ -135,8 +137,7 @@ static inline void store_meta(QfsReplica *replica, const QfsNodeMeta *meta) {
 }
 
 /* Within an open transaction. */
-static inline QfsApplyResult apply(QfsReplica *replica, const QfsRecord *record,
-                                   gboolean force) {
+static inline QfsApplyResult apply(QfsReplica *replica, const QfsRecord *record, gboolean force) {
   g_autoptr(GError) error = NULL;
   QfsApplyResult result = (QfsApplyResult)-1;
   g_assert_true(replica->ops->record_apply(replica, record, force, &result, &error));

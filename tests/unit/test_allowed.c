@@ -1,9 +1,11 @@
-/* Requests that ask whether they may change a key: what is asked, and that nothing happens where the answer is no. */
+/* Requests that ask whether they may change a key: what is asked, and that nothing happens where
+ * the answer is no. */
 #include "engine_fixture.h"
 
 /* What request->may was told last, and what it says. */
 static struct {
-  GString *said; /* names of the directories, then "=", then the value and its number of names, or "-" */
+  /* names of the directories, then "=", then the value and its number of names, or "-" */
+  GString *said;
   QfsStatus answer;
 } asked;
 
@@ -21,7 +23,8 @@ static QfsStatus may(const GPtrArray *above, const QfsRecord *file, const QfsReq
   if (file == NULL)
     g_string_append(asked.said, "= -");
   else
-    g_string_append_printf(asked.said, "= %.*s %u", (int)file->attr.size, (const char *)g_bytes_get_data(file->tail, NULL),
+    g_string_append_printf(asked.said, "= %.*s %u", (int)file->attr.size,
+                           (const char *)g_bytes_get_data(file->tail, NULL),
                            MAX(1, file->attr.nlink));
   return asked.answer;
 }
@@ -60,7 +63,9 @@ static QfsStatus write_new(Fixture *f, const char *key) {
   return change(f, QFS_REQUEST_WRITE, key, QFS_WRITE_REPLACE | QFS_WRITE_CREATE);
 }
 
-static QfsStatus delete_key(Fixture *f, const char *key) { return change(f, QFS_REQUEST_REMOVE, key, QFS_REMOVE_ANY); }
+static QfsStatus delete_key(Fixture *f, const char *key) {
+  return change(f, QFS_REQUEST_REMOVE, key, QFS_REMOVE_ANY);
+}
 
 static void assert_value(Fixture *f, const char *key, const char *value) {
   g_autofree char *found = get(f, key, NULL);
@@ -113,7 +118,8 @@ static void test_no_directory(Fixture *f, gconstpointer data) {
 }
 
 static void test_linked(Fixture *f, gconstpointer data) {
-  /* Of a file with several names it is told the file, and the directories of the name that is used. */
+  /* Of a file with several names it is told the file, and the directories of the name that is
+   * used. */
   g_autofree char *key = key_of(f, "a/b/k");
   QfsRequest *link = qfs_request_new(QFS_REQUEST_LINK, key, NULL, NULL);
   link->key2 = key_of(f, "a/name");
@@ -131,7 +137,8 @@ static void test_linked(Fixture *f, gconstpointer data) {
   assert_value(f, "a/name", "new");
 }
 
-#define ADD(path, function) g_test_add("/cluster/allowed/" path, Fixture, NULL, set_up_asking, function, tear_down_asking)
+#define ADD(path, function)                                                                        \
+  g_test_add("/cluster/allowed/" path, Fixture, NULL, set_up_asking, function, tear_down_asking)
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);

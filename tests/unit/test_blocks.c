@@ -1,10 +1,10 @@
-/* The bytes of chunks in a file of their own: written once, whole after every death, never another chunk's, and their room is
- * given back. */
+/* The bytes of chunks in a file of their own: written once, whole after every death, never another
+ * chunk's, and their room is given back. */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-#include "storage/sqlite/quarantine.h"
 #include "storage/files/chunk_file.h"
+#include "storage/sqlite/quarantine.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -48,7 +48,8 @@ static void set_left(guint64 left) {
 static void set_up(Fixture *fixture, gconstpointer data) {
   fault_vfs_reset();
   fixture_set_up(fixture, data);
-  put_text(fixture->replica, "first", 1, 1, "1"); /* from the second transaction on they can wait in front */
+  /* from the second transaction on they can wait in front */
+  put_text(fixture->replica, "first", 1, 1, "1");
 }
 
 static void tear_down(Fixture *fixture, gconstpointer data) {
@@ -91,7 +92,9 @@ static gsize file_size(const Fixture *fixture, const char *name, gboolean on_dis
   return on_disk ? (gsize)st.st_blocks * 512 : (gsize)st.st_size;
 }
 
-static gsize data_size(const Fixture *fixture) { return file_size(fixture, "replica.db-data", FALSE); }
+static gsize data_size(const Fixture *fixture) {
+  return file_size(fixture, "replica.db-data", FALSE);
+}
 
 static void commit_durably(QfsReplica *replica) {
   begin(replica);
@@ -108,7 +111,8 @@ static gboolean checkpoint(QfsReplica *replica, GError **error) {
   return replica->ops->checkpoint(replica, TRUE, error);
 }
 
-/* Neither SQLite's file nor its log has them, before and after the row is in the tables, and everybody reads them. */
+/* Neither SQLite's file nor its log has them, before and after the row is in the tables, and
+ * everybody reads them. */
 static void are_written_once(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   for (guint i = 0; i < 64; i++)
@@ -120,14 +124,17 @@ static void are_written_once(Fixture *fixture, gconstpointer data) {
   assert_filled(reader, 3, 1, 'd');
   assert_filled(reader, 64, 1, 0);
   g_assert_cmpuint(data_size(fixture), ==, 64 * SIZE);
-  g_assert_cmpuint(file_size(fixture, "replica.db", FALSE) + file_size(fixture, "replica.db-wal", FALSE), <, 16 * SIZE);
+  g_assert_cmpuint(file_size(fixture, "replica.db", FALSE) +
+                       file_size(fixture, "replica.db-wal", FALSE),
+                   <, 16 * SIZE);
   g_autofree char *bytes = raw_text(fixture, "select sum(bytes) from chunks"),
                   *blocks = raw_text(fixture, "select count(distinct block) from chunks");
   g_assert_cmpstr(bytes, ==, "4194304");
   g_assert_cmpstr(blocks, ==, "64");
 }
 
-/* Of several versions, in front and in the tables, each reader gets the greatest that it may see, and listings have each once. */
+/* Of several versions, in front and in the tables, each reader gets the greatest that it may see,
+ * and listings have each once. */
 static void versions_are_merged(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsReplica) reader = fixture_reader(fixture);
   put_filled(fixture->replica, 0, 2, 'b');
@@ -158,7 +165,8 @@ static void versions_are_merged(Fixture *fixture, gconstpointer data) {
   }
   g_assert_cmpstr(listed->str, ==, "0@2 0@4 0@6 5@1 ");
   g_string_free(listed, TRUE);
-  begin(fixture->replica); /* a writer sees its own transaction, and what is rolled back was never there */
+  /* a writer sees its own transaction, and what is rolled back was never there */
+  begin(fixture->replica);
   g_autofree char *text = g_strnfill(SIZE, 'z');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
   const QfsChunk chunk = {.object = OBJECT, .index = 0, .version = 7, .seq = 7, .data = bytes};
@@ -187,7 +195,8 @@ static void death_takes_nothing(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* A loss of power may leave an entry of the log without the bytes that it names: it does not count then, nor does what follows. */
+/* A loss of power may leave an entry of the log without the bytes that it names: it does not count
+ * then, nor does what follows. */
 static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   put_text(fixture->replica, "k", 1, 1, "before");
@@ -206,7 +215,8 @@ static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Before SQLite is told of a place its bytes are on stable storage; if that fails nothing goes on. */
+/* Before SQLite is told of a place its bytes are on stable storage; if that fails nothing goes
+ * on. */
 static void tables_wait_for_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autoptr(GPtrArray) rows = new_records();
@@ -214,7 +224,8 @@ static void tables_wait_for_bytes(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 0, 1, 'a');
   fault.countdown = 0;
   fault.syncs_only = TRUE;
-  g_assert_false(fixture->replica->ops->record_scan(fixture->replica, 0, NULL, 1, rows, &more, &error));
+  g_assert_false(
+      fixture->replica->ops->record_scan(fixture->replica, 0, NULL, 1, rows, &more, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
   fault_vfs_reset();
   g_assert_false(fixture->replica->ops->begin(fixture->replica, NULL));
@@ -295,7 +306,8 @@ static void closed_replica_keeps_no_room(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 19, 1, 'a');
 }
 
-/* Setting a replica aside is cut off after its bytes were moved: who does it again keeps them beside the file. */
+/* Setting a replica aside is cut off after its bytes were moved: who does it again keeps them
+ * beside the file. */
 static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   g_autofree char *live = g_build_filename(fixture->dir, "replica.db-data", NULL);
@@ -309,7 +321,8 @@ static void cut_off_aside_keeps_bytes(Fixture *fixture, gconstpointer data) {
   fixture_open(fixture);
 }
 
-/* A disk that is filled and emptied again and again has its room back each time: SQLite's file would keep it. */
+/* A disk that is filled and emptied again and again has its room back each time: SQLite's file
+ * would keep it. */
 static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
   gboolean more;
   set_left(32u << 20);
@@ -322,14 +335,16 @@ static void little_room_is_given_back(Fixture *fixture, gconstpointer data) {
   g_assert_true(checkpoint(fixture->replica, NULL));
   g_assert_cmpuint(file_size(fixture, "replica.db", TRUE), <, 6 * SIZE);
   /* What earlier versions, or other long values, left free there is used first. */
-  raw_sql(fixture, "PRAGMA wal_autocheckpoint = 0; CREATE TABLE t (b); INSERT INTO t VALUES (zeroblob(4000000)); DROP TABLE t");
+  raw_sql(fixture, "PRAGMA wal_autocheckpoint = 0; CREATE TABLE t (b); INSERT INTO t VALUES "
+                   "(zeroblob(4000000)); DROP TABLE t");
   g_assert_true(checkpoint(fixture->replica, NULL));
   put_filled(fixture->replica, 0, 2, 'b');
   g_autofree char *blocks = raw_text(fixture, "select count(block) from chunks");
   g_assert_cmpstr(blocks, ==, "0");
 }
 
-/* Where the file system can't take it back, a disk that was full has room again for what was deleted there. */
+/* Where the file system can't take it back, a disk that was full has room again for what was
+ * deleted there. */
 static void room_that_is_kept_is_used(Fixture *fixture, gconstpointer data) {
   gboolean more;
   disk.knows_no_holes = TRUE;
@@ -349,7 +364,8 @@ static void room_that_is_kept_is_used(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 19, 2, 'b');
 }
 
-/* A commit that failed may have happened all the same, for who opens the file next: what it names is not given away. */
+/* A commit that failed may have happened all the same, for who opens the file next: what it names
+ * is not given away. */
 static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data) {
   enum { N = QFS_BLOCKS_KEPT + 44 };
   g_autofree char *text = g_strnfill(SIZE, 'a');
@@ -362,7 +378,9 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
     const QfsChunk chunk = {.object = OBJECT, .index = i, .version = 1, .seq = 1, .data = bytes};
     g_assert_true(fixture->replica->ops->chunk_put(fixture->replica, &chunk, NULL));
   }
-  g_assert_true(fixture->replica->ops->object_drop(fixture->replica, (QfsObjectId){1, 1}, 1, &more, NULL)); /* by SQLite */
+  /* by SQLite */
+  g_assert_true(
+      fixture->replica->ops->object_drop(fixture->replica, (QfsObjectId){1, 1}, 1, &more, NULL));
   fault.fails_commit = TRUE;
   g_assert_false(fixture->replica->ops->commit(fixture->replica, FALSE, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE);
@@ -381,7 +399,8 @@ static void failed_commit_keeps_its_blocks(Fixture *fixture, gconstpointer data)
   g_assert_cmpuint(data_size(fixture), ==, N * SIZE);
 }
 
-/* Blocks of a transaction that the death of the process ended, and of rows that went with it: found in idle times. */
+/* Blocks of a transaction that the death of the process ended, and of rows that went with it: found
+ * in idle times. */
 static void forgotten_blocks_are_found(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     put_filled(fixture->replica, i, 1, 'a');
@@ -420,7 +439,8 @@ static void wiping_frees_all(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 3, 2, 'c');
 }
 
-/* Somebody brings back a row whose block has another chunk's bytes by now: it is bad, and its end takes nothing from the other. */
+/* Somebody brings back a row whose block has another chunk's bytes by now: it is bad, and its end
+ * takes nothing from the other. */
 static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   QfsChunk *chunk = NULL;
@@ -431,7 +451,8 @@ static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
   put_filled(fixture->replica, 1, 1, 'b');
   g_assert_cmpuint(data_size(fixture), ==, SIZE);
   raw_sql(fixture, "INSERT INTO chunk SELECT * FROM kept");
-  g_assert_false(fixture->replica->ops->chunk_get(fixture->replica, OBJECT, 0, 1, &chunk, NULL, &error));
+  g_assert_false(
+      fixture->replica->ops->chunk_get(fixture->replica, OBJECT, 0, 1, &chunk, NULL, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
   fixture_close(fixture);
   fixture_open(fixture); /* now both claim it */
@@ -443,7 +464,8 @@ static void foreign_block_is_not_freed(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 2, 1, 'c');
 }
 
-/* While a reader is on its way from the row to the bytes, the row goes and its block is used again. */
+/* While a reader is on its way from the row to the bytes, the row goes and its block is used
+ * again. */
 static void replace_under_reader(gpointer data) {
   QfsReplica *replica = data;
   remove_chunk(replica, 0, 1);
@@ -463,8 +485,12 @@ static void reader_looks_again(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(data_size(fixture), ==, SIZE);
 }
 
-static void delete_file(const char *path) { g_assert_cmpint(g_unlink(path), ==, 0); }
-static void cut_file(const char *path) { g_assert_cmpint(truncate(path, 5000), ==, 0); }
+static void delete_file(const char *path) {
+  g_assert_cmpint(g_unlink(path), ==, 0);
+}
+static void cut_file(const char *path) {
+  g_assert_cmpint(truncate(path, 5000), ==, 0);
+}
 
 /* Without its bytes a replica is damaged, and says so before anybody relies on it. */
 static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
@@ -489,7 +515,8 @@ static void missing_file_is_noticed(Fixture *fixture, gconstpointer data) {
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
-/* A disk that gives errors is no damage: the replica stays as it is, and is whole once they are over. */
+/* A disk that gives errors is no damage: the replica stays as it is, and is whole once they are
+ * over. */
 static void unopenable_file_is_no_damage(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   put_filled(fixture->replica, 0, 1, 'a');
@@ -502,7 +529,8 @@ static void unopenable_file_is_no_damage(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 0, 1, 'a');
 }
 
-/* Where the disk has no room for a block the write is refused as a whole, and the next one finds the place. */
+/* Where the disk has no room for a block the write is refused as a whole, and the next one finds
+ * the place. */
 static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(SIZE, 'z');
   g_autoptr(GBytes) bytes = g_bytes_new(text, SIZE);
@@ -518,14 +546,16 @@ static void full_disk_refuses(Fixture *fixture, gconstpointer data) {
   assert_filled(fixture->replica, 0, 1, 'a');
   assert_filled(fixture->replica, 1, 1, 0);
   fault.space = -1;
-  put_filled(fixture->replica, 1, 1, 'b'); /* by SQLite: its commit failed, and nothing waits in front until one succeeds */
+  /* by SQLite: its commit failed, and nothing waits in front until one succeeds */
+  put_filled(fixture->replica, 1, 1, 'b');
   put_filled(fixture->replica, 2, 1, 'c');
   assert_filled(fixture->replica, 1, 1, 'b');
   assert_filled(fixture->replica, 2, 1, 'c');
   g_assert_cmpuint(data_size(fixture), ==, 2 * SIZE);
 }
 
-#define ADD_BLOCKS(name, function) g_test_add("/storage/blocks/" name, Fixture, NULL, set_up, function, tear_down)
+#define ADD_BLOCKS(name, function)                                                                 \
+  g_test_add("/storage/blocks/" name, Fixture, NULL, set_up, function, tear_down)
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);

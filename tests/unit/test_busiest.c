@@ -1,5 +1,5 @@
-/* Goal: the busiest keys are found among many, at a cost that does not grow with the number of requests; and the times of
- * operations are told to an eighth. */
+/* Goal: the busiest keys are found among many, at a cost that does not grow with the number of
+ * requests; and the times of operations are told to an eighth. */
 #include "fs/kernel/busiest.h"
 #include "fs/kernel/operations.h"
 
@@ -7,7 +7,8 @@
 
 #define START_US (1000 * (gint64)G_USEC_PER_SEC)
 
-static void ask(QfsBusiest *busiest, QfsSampler *sampler, const char *key, gint64 now_us, guint *counted) {
+static void ask(QfsBusiest *busiest, QfsSampler *sampler, const char *key, gint64 now_us,
+                guint *counted) {
   const guint weight = qfs_sampler_weight(sampler, now_us);
   if (weight == 0)
     return;
@@ -16,7 +17,8 @@ static void ask(QfsBusiest *busiest, QfsSampler *sampler, const char *key, gint6
     ++*counted;
 }
 
-static void assert_first(QfsBusiest *busiest, gint64 now_us, const char *key, double at_least, double at_most) {
+static void assert_first(QfsBusiest *busiest, gint64 now_us, const char *key, double at_least,
+                         double at_most) {
   g_autoptr(GPtrArray) keys = qfs_busiest_list(busiest, now_us);
   g_assert_cmpuint(keys->len, >, 0);
   const QfsBusyKey *first = g_ptr_array_index(keys, 0);
@@ -89,7 +91,8 @@ static void test_cost(void) {
     qfs_operations_note(operations, QFS_OPERATION_GET, now_us);
     now_us += i % 32 == 0; /* the clock costs more than what is measured */
   }
-  g_test_message("%.0f ns for each answer", (double)(g_get_monotonic_time() - began_us) * 1000 / ROUNDS);
+  g_test_message("%.0f ns for each answer",
+                 (double)(g_get_monotonic_time() - began_us) * 1000 / ROUNDS);
   g_assert_cmpint(operations->count[QFS_OPERATION_GET], ==, ROUNDS);
   g_free(operations);
 }

@@ -1,6 +1,6 @@
 /* test_clock.c - the hybrid logical clock: unique, increasing, under its ceiling. */
-#include "cluster/replicas/runtime/awake_clock.h"
 #include "cluster/replicas/protocol/hybrid_clock.h"
+#include "cluster/replicas/runtime/awake_clock.h"
 
 #define MS(x) ((guint64)(x) << QFS_CLOCK_MS_SHIFT)
 
@@ -28,7 +28,8 @@ static void test_backwards(void) {
 }
 
 static void test_ceiling(void) {
-  g_test_message("goal: nothing is issued above the ceiling; raising it goes on above the last one");
+  g_test_message(
+      "goal: nothing is issued above the ceiling; raising it goes on above the last one");
   QfsClock clock;
   qfs_clock_init(&clock, 1, MS(10), MS(20));
   guint64 low = qfs_clock_next(&clock, 15);
@@ -66,7 +67,8 @@ static void test_counter_carries(void) {
 }
 
 static void test_awake(void) {
-  g_test_message("goal: time in which the process stood still does not count; somebody's sleep does");
+  g_test_message(
+      "goal: time in which the process stood still does not count; somebody's sleep does");
   QfsAwakeClock clock = {0};
   const gint64 start = 77 * G_USEC_PER_SEC;
   g_assert_cmpint(qfs_awake_clock_read(&clock, start), ==, start);

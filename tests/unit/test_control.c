@@ -1,5 +1,5 @@
-/* Goal: the files below .quorumfs say and do what fs/control/control.h promises, over an engine that only
- * records. */
+/* Goal: the files below .quorumfs say and do what fs/control/control.h promises, over an engine
+ * that only records. */
 #include "fs/control/control.h"
 #include "fs/util/log.h"
 
@@ -20,10 +20,10 @@ static struct {
   QfsRequest *held;
   GPtrArray *log; /* element-type char*: one line per request */
   GByteArray *staged;
-  GBytes *value;       /* of the latest WRITE that published */
-  QfsRecord *dir;      /* the only one that a GET finds; borrowed */
-  QfsAttr attr;        /* of the latest WRITE that published */
-  QfsRequestMay may;   /* of the latest request */
+  GBytes *value;     /* of the latest WRITE that published */
+  QfsRecord *dir;    /* the only one that a GET finds; borrowed */
+  QfsAttr attr;      /* of the latest WRITE that published */
+  QfsRequestMay may; /* of the latest request */
   guint discarded;
   GPtrArray *changed;
 } fake;
@@ -54,13 +54,13 @@ static void answer(QfsRequest *request) {
 }
 
 static void fake_submit(QfsEngine *engine, QfsRequest *request) {
-  static const char *const names[] = {"get", "read", "seek", "list",   "write", "create",
-                                      "setattr", "remove", "rename", "link",  "sync",
-                                      "node",    "gc",     "scrub"};
+  static const char *const names[] = {"get",    "read",    "seek",   "list",   "write",
+                                      "create", "setattr", "remove", "rename", "link",
+                                      "sync",   "node",    "gc",     "scrub"};
   if (request->type != QFS_REQUEST_GET)
     g_ptr_array_add(fake.log, g_strdup_printf("%s %s %u %" G_GUINT64_FORMAT, names[request->type],
-                                            request->key != NULL ? request->key : "-",
-                                            request->flags, request->timestamp));
+                                              request->key != NULL ? request->key : "-",
+                                              request->flags, request->timestamp));
   fake.may = request->may;
   if (request->type == QFS_REQUEST_WRITE && !(request->flags & (QFS_WRITE_STAGE | QFS_WRITE_ASK))) {
     g_clear_pointer(&fake.value, g_bytes_unref);
@@ -306,16 +306,20 @@ static void test_status(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(json_object_get_int_member(second, "keys_to_copy"), ==, 90);
   g_assert_false(json_object_has_member(second, "seconds_left")); /* it cannot be told */
   g_assert_true(json_object_has_member(second, "disk_free_bytes"));
-  g_assert_false(json_object_has_member(json_array_get_object_element(nodes, 2), "disk_free_bytes")); /* it failed: who knows? */
+  /* it failed: who knows? */
+  g_assert_false(
+      json_object_has_member(json_array_get_object_element(nodes, 2), "disk_free_bytes"));
   QfsControlFile *table = open_root(fixture, "status", O_RDONLY);
   g_autofree char *human = read_text(table, 0, 100000, NULL);
   g_assert_nonnull(strstr(human, "catching-up 41%"));
   g_assert_nonnull(strstr(human, "\n      copying keys: 50 of 90\n"));
-  g_assert_nonnull(strstr(human, "\n      copying chunks of long values: 3 of 30, about 4 minutes left\n"));
+  g_assert_nonnull(
+      strstr(human, "\n      copying chunks of long values: 3 of 30, about 4 minutes left\n"));
   g_assert_nonnull(strstr(human, "  in store\n"));
   g_assert_nonnull(strstr(human, "\n           no scrub has come to its end yet\n"));
   g_assert_null(strstr(human, "broken")); /* why it failed is told in words, and by the log */
-  const char *figures = strstr(human, "\n\n"); /* the verdict and the commands are as long as they are */
+  /* the verdict and the commands are as long as they are */
+  const char *figures = strstr(human, "\n\n");
   g_assert_nonnull(figures);
   g_assert_false(g_regex_match_simple("^.{81}", figures, G_REGEX_MULTILINE, 0));
   qfs_control_close(table);
@@ -328,7 +332,8 @@ static void test_states(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/3/state", "failed: disk broken\n");
   int error = 0;
   QfsControlFile *file = open_as(fixture, "nodes/3/state", O_RDONLY, geteuid() + 1, &error);
-  assert_reads(file, "failed: its storage failed (the log tells how)\n"); /* the reason may name a key */
+  /* the reason may name a key */
+  assert_reads(file, "failed: its storage failed (the log tells how)\n");
   qfs_control_close(file);
   assert_file_says(fixture, "nodes/4/state", "crashed\n");
   assert_file_says(fixture, "nodes/5/state", "rebuilding 10%\n");
@@ -446,7 +451,8 @@ static void test_metrics(Fixture *fixture, gconstpointer data) {
   qfs_control_count_request(fixture->control, 14);
   qfs_control_count_request(fixture->control, 14);
   qfs_control_count_request(fixture->control, 4096);
-  qfs_operations_note(qfs_control_operations(fixture->control), QFS_OPERATION_PUT, g_get_monotonic_time() - 5000);
+  qfs_operations_note(qfs_control_operations(fixture->control), QFS_OPERATION_PUT,
+                      g_get_monotonic_time() - 5000);
   QfsControlFile *file = open_root(fixture, "metrics", O_RDONLY);
   g_autofree char *text = read_text(file, 0, 1 << 20, NULL);
   qfs_control_close(file);
@@ -464,8 +470,10 @@ static void test_metrics(Fixture *fixture, gconstpointer data) {
     } else {
       g_autofree char *own = g_strndup(*line, strcspn(*line, " {"));
       const char *part = g_str_has_prefix(own, name) ? own + strlen(name) : "?";
-      const gboolean of_histogram = strcmp(part, "_bucket") == 0 || strcmp(part, "_sum") == 0 || strcmp(part, "_count") == 0;
-      g_assert_true(*part == '\0' || (of_histogram && strcmp(name, "quorumfs_operation_seconds") == 0));
+      const gboolean of_histogram =
+          strcmp(part, "_bucket") == 0 || strcmp(part, "_sum") == 0 || strcmp(part, "_count") == 0;
+      g_assert_true(*part == '\0' ||
+                    (of_histogram && strcmp(name, "quorumfs_operation_seconds") == 0));
     }
   }
   g_assert_cmpuint(fake.log->len, ==, 0);
@@ -477,11 +485,17 @@ static void test_permissions(Fixture *fixture, gconstpointer data) {
     const char *path;
     int flags, stranger, root;
   } cases[] = {
-      {"status", O_RDONLY, 0, 0},           {"status", O_WRONLY, EACCES, 0},
-      {"nodes/1/state", O_RDONLY, 0, 0},    {"nodes/1/state", O_WRONLY | O_TRUNC, EACCES, 0},
-      {"rpc", O_RDWR, 0, 0},                {"rpc", O_RDONLY, EINVAL, EINVAL},
-      {"rpc", O_WRONLY, EINVAL, EINVAL},    {"nodes", O_RDONLY, EISDIR, EISDIR},
-      {"absent", O_RDONLY, ENOENT, ENOENT}, {"last-error", O_RDONLY, EACCES, 0}, {"log", O_RDONLY, EACCES, 0},
+      {"status", O_RDONLY, 0, 0},
+      {"status", O_WRONLY, EACCES, 0},
+      {"nodes/1/state", O_RDONLY, 0, 0},
+      {"nodes/1/state", O_WRONLY | O_TRUNC, EACCES, 0},
+      {"rpc", O_RDWR, 0, 0},
+      {"rpc", O_RDONLY, EINVAL, EINVAL},
+      {"rpc", O_WRONLY, EINVAL, EINVAL},
+      {"nodes", O_RDONLY, EISDIR, EISDIR},
+      {"absent", O_RDONLY, ENOENT, ENOENT},
+      {"last-error", O_RDONLY, EACCES, 0},
+      {"log", O_RDONLY, EACCES, 0},
       {"events", O_RDONLY, 0, 0}, /* what he may see */
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
@@ -507,8 +521,8 @@ static void test_put(Fixture *fixture, gconstpointer data) {
   g_assert_cmpstr(tail, ==, "5\n");
   g_assert_cmpint(write_text(file, "more"), ==, EINVAL);
   qfs_control_close(file);
-  g_autofree char *expected =
-      g_strdup_printf("write a b\n%% %d 5", QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP);
+  g_autofree char *expected = g_strdup_printf(
+      "write a b\n%% %d 5", QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP);
   assert_lines(fake.log, expected);
   assert_lines(fake.changed, "a b\n%");
   g_assert_cmpuint(g_bytes_get_size(fake.value), ==, 5);
@@ -521,8 +535,7 @@ static void test_put_in_one_write(Fixture *fixture, gconstpointer data) {
   assert_reads(file, "applied 0\n");
   qfs_control_close(file);
   g_assert_cmpmem(g_bytes_get_data(fake.value, NULL), g_bytes_get_size(fake.value), "line\n", 5);
-  g_autofree char *expected =
-      g_strdup_printf("write k %d 0", QFS_WRITE_REPLACE | QFS_WRITE_CREATE);
+  g_autofree char *expected = g_strdup_printf("write k %d 0", QFS_WRITE_REPLACE | QFS_WRITE_CREATE);
   assert_lines(fake.log, expected);
 }
 

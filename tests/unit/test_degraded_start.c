@@ -1,4 +1,5 @@
-/* Goal: too few in-sync nodes are left. What others have is enough, or the store says for which nodes it waits. */
+/* Goal: too few in-sync nodes are left. What others have is enough, or the store says for which
+ * nodes it waits. */
 #include "engine_fixture.h"
 
 #define N_KEYS 60
@@ -64,8 +65,8 @@ static void lose(Fixture *f, guint node) {
 }
 
 static void test_one_lost(Fixture *f, gconstpointer data) {
-  /* Keys of nodes 1, 3 and 5 have no holder that is whole: what was settled is at 1 and 3, what came since at 2
-   * and 4. No command is needed, and nothing is lost. */
+  /* Keys of nodes 1, 3 and 5 have no holder that is whole: what was settled is at 1 and 3, what
+   * came since at 2 and 4. No command is needed, and nothing is lost. */
   write_with_two_away(f);
   lose(f, 5);
   open_engine(f);
@@ -75,7 +76,8 @@ static void test_one_lost(Fixture *f, gconstpointer data) {
 }
 
 static void test_two_lost(Fixture *f, gconstpointer data) {
-  /* A write that two nodes acknowledged may be lost with them: that is for the operator to accept. */
+  /* A write that two nodes acknowledged may be lost with them: that is for the operator to
+   * accept. */
   write_with_two_away(f);
   lose(f, 4);
   lose(f, 5);

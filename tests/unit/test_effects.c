@@ -8,13 +8,15 @@
 
 typedef struct {
   QfsEffectsWatch *watch;
-  gint woken;  /* atomic: nodes, as bits */
-  gint run;    /* atomic: sum of what the effects carry */
+  gint woken;   /* atomic: nodes, as bits */
+  gint run;     /* atomic: sum of what the effects carry */
   gint at_disk; /* atomic: threads that say so */
   gint answers; /* atomic: the disk does */
 } World;
 
-static void wake(gpointer owner, guint node) { g_atomic_int_or((guint *)&((World *)owner)->woken, 1u << node); }
+static void wake(gpointer owner, guint node) {
+  g_atomic_int_or((guint *)&((World *)owner)->woken, 1u << node);
+}
 
 static void run(gpointer owner) {
   QfsEffect effect;
@@ -52,7 +54,8 @@ static gpointer hang(gpointer data) {
   while (may && !g_atomic_int_get(&world->answers))
     g_usleep(200);
   if (may) {
-    wait_for_name("qfs-visit-3"); /* which tells others where it hangs, should the process be killed */
+    /* which tells others where it hangs, should the process be killed */
+    wait_for_name("qfs-visit-3");
     qfs_effects_return(mine);
     wait_for_name("hangs");
   }

@@ -45,7 +45,8 @@ static void test_put_get(Fixture *f, gconstpointer data) {
 
 static void test_counters(Fixture *f, gconstpointer data) {
   /* What is acknowledged are the changes that were asked for, and nothing else. */
-  QfsRequest *sync = qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL), *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
+  QfsRequest *sync = qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL),
+             *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
   g_assert_cmpint(put(f, "a", "1"), ==, QFS_OK);
   g_assert_cmpint(put(f, "b", "2"), ==, QFS_OK);
   g_assert_cmpint(delete (f, "a"), ==, QFS_OK);
@@ -106,7 +107,8 @@ static void test_two_down(Fixture *f, gconstpointer data) {
 }
 
 static void test_majority_down(Fixture *f, gconstpointer data) {
-  /* No node is taken down that writes need. With a majority away puts are refused, and work again once one node is back. */
+  /* No node is taken down that writes need. With a majority away puts are refused, and work again
+   * once one node is back. */
   g_assert_cmpint(put(f, "a", "1"), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);

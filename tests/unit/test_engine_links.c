@@ -1,5 +1,6 @@
-/* Goal: a slow, lossy or cut-off node of a real store costs nobody his puts and gets. Times are printed; only bounds that a
- * broken store alone misses decide, on a machine that may stand still for seconds. */
+/* Goal: a slow, lossy or cut-off node of a real store costs nobody his puts and gets. Times are
+ * printed; only bounds that a broken store alone misses decide, on a machine that may stand still
+ * for seconds. */
 #include "engine_fixture.h"
 
 #define KEYS 400
@@ -140,7 +141,8 @@ static void test_late(Fixture *f, gconstpointer data) {
   settle(f);
 }
 
-/* Where the whole machine is slow, giving up one node after another would end in refusing all writes. */
+/* Where the whole machine is slow, giving up one node after another would end in refusing all
+ * writes. */
 static void test_all_slow_alike(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "key", "quick"), ==, QFS_OK);
   for (guint i = 1; i <= 5; i++)
@@ -154,8 +156,8 @@ static void test_all_slow_alike(Fixture *f, gconstpointer data) {
     inject(f, (Change){.node = i, .delay = "0"});
 }
 
-/* More is written than may be on its way at once: the one that holds everything up is given up. The deadline is long: with
- * a busy disk under all nodes the others are slow as well. */
+/* More is written than may be on its way at once: the one that holds everything up is given up. The
+ * deadline is long: with a busy disk under all nodes the others are slow as well. */
 static void test_back_pressure(Fixture *f, gconstpointer data) {
   const gsize len = 1 << 20;
   g_autofree char *value = g_malloc(len + 1);
@@ -249,7 +251,8 @@ static void test_close(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_CRITICAL | G_LOG_LEVEL_ERROR);
-#define ADD_AS(set_up, name, test) g_test_add("/engine-links/" name, Fixture, "faults", set_up, test, tear_down)
+#define ADD_AS(set_up, name, test)                                                                 \
+  g_test_add("/engine-links/" name, Fixture, "faults", set_up, test, tear_down)
 #define ADD(name, test) ADD_AS(set_up, name, test)
   ADD_AS(set_up_patient, "slow-node", test_slow);
   ADD_AS(set_up_patient, "late-node-stays", test_late);

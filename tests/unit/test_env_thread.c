@@ -198,7 +198,9 @@ guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
   return 1;
 }
 
-guint64 qfs_coordinator_number(QfsCoordinator *c) { return 0; }
+guint64 qfs_coordinator_number(QfsCoordinator *c) {
+  return 0;
+}
 
 void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->count.refused = c->starts_failed;
@@ -513,7 +515,8 @@ static void note_thread(QfsRequest *request, gpointer user_data) {
   count_done(request, &lent->waiter);
 }
 
-static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsInline run_inline, Lent *lent) {
+static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsInline run_inline,
+                           Lent *lent) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, note_thread, lent);
   request->node = node;
   request->run_inline = run_inline;
@@ -556,14 +559,16 @@ static guint done_of(Waiter *waiter) {
 }
 
 static void test_gathered(Fixture *f, gconstpointer data) {
-  /* What a thread gathers rests until its release, which does it. (A node that happens to be awake goes on by itself.) */
+  /* What a thread gathers rests until its release, which does it. (A node that happens to be awake
+   * goes on by itself.) */
   enum { ROUNDS = 20, REST_US = 20000 };
   guint rested = 0, by_caller = 0;
   for (guint round = 1; round <= ROUNDS; round++) {
     Lent lent[2] = {{.waiter = WAITER_INIT}, {.waiter = WAITER_INIT}};
     QfsRequest *requests[2];
     for (guint i = 0; i < 2; i++) {
-      requests[i] = new_put(1 + round % NODES, "gathered", 2 * round + i, QFS_INLINE_BATCH, &lent[i]);
+      requests[i] =
+          new_put(1 + round % NODES, "gathered", 2 * round + i, QFS_INLINE_BATCH, &lent[i]);
       qfs_env_thread_submit(f->threads, requests[i]);
     }
     g_usleep(REST_US);

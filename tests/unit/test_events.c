@@ -1,5 +1,6 @@
-/* Goal: the file of changes keeps its promises (fs/control/events.h): it grows, forgets whole lines, and tells who fell
- * behind; and changes reach the watcher once and in order (cluster/change_feed.h). */
+/* Goal: the file of changes keeps its promises (fs/control/events.h): it grows, forgets whole
+ * lines, and tells who fell behind; and changes reach the watcher once and in order
+ * (cluster/change_feed.h). */
 #include "fs/control/events.h"
 
 #include <errno.h>
@@ -16,7 +17,8 @@ static void set_up(void) {
   returned = g_ptr_array_new_with_free_func(g_free);
 }
 
-static void add(QfsEvents *events, QfsChangeKind kind, guint64 timestamp, const char *key, const char *former) {
+static void add(QfsEvents *events, QfsChangeKind kind, guint64 timestamp, const char *key,
+                const char *former) {
   g_autoptr(QfsRecord) record = qfs_record_new_tombstone(key, timestamp);
   qfs_events_add(events, &(QfsChange){kind, record, former});
 }
@@ -65,7 +67,8 @@ static void test_escaping(void) {
   g_assert_cmpstr(odd, ==, "\\q\\01\\");
 }
 
-/* Bounded memory: whole lines go, the size stays true, and the beginning of the file is what is left. */
+/* Bounded memory: whole lines go, the size stays true, and the beginning of the file is what is
+ * left. */
 static void test_forgets_oldest(void) {
   set_up();
   QfsEvents *events = qfs_events_new(64, on_wake, NULL);

@@ -1,4 +1,5 @@
-/* Goal: nodes that are given up by command: who may be, what opens again, and that they return empty. */
+/* Goal: nodes that are given up by command: who may be, what opens again, and that they return
+ * empty. */
 #include "engine_fixture.h"
 
 #define N_KEYS 60
@@ -33,7 +34,8 @@ static char *node_dir(Fixture *f, guint node) {
 }
 
 static void copy_replica(const char *from, const char *to) {
-  static const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-shm", "replica.db-redo", "replica.db-data"};
+  static const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-shm",
+                                      "replica.db-redo", "replica.db-data"};
   g_assert_true(g_mkdir_with_parents(to, 0700) == 0);
   for (guint i = 0; i < G_N_ELEMENTS(names); i++) {
     g_autofree char *source = g_build_filename(from, names[i], NULL);
@@ -64,8 +66,8 @@ static void test_refused(Fixture *f, gconstpointer data) {
 }
 
 static void test_returns_empty(Fixture *f, gconstpointer data) {
-  /* An evicted node stays closed until `up`, and then is wiped though its files were whole; the others hold
-   * enough copies afterwards. */
+  /* An evicted node stays closed until `up`, and then is wiped though its files were whole; the
+   * others hold enough copies afterwards. */
   put_all(f, "first");
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 2, QFS_NODE_DOWN), ==, QFS_OK);
@@ -116,7 +118,8 @@ static guint wait_collected(Fixture *f) {
 }
 
 static void test_collecting(Fixture *f, gconstpointer data) {
-  /* Tombstones are not kept for an evicted node, and what it still has of the deleted keys never comes back. */
+  /* Tombstones are not kept for an evicted node, and what it still has of the deleted keys never
+   * comes back. */
   put_all(f, "v");
   wait_settled(f, 5);
   g_assert_cmpint(node_action(f, 3, QFS_NODE_DOWN), ==, QFS_OK);

@@ -101,7 +101,7 @@ static void never_there(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_objection(watch));
 }
 
-#define ADD(name, function)                                                                                           \
+#define ADD(name, function)                                                                        \
   g_test_add("/storage/file-watch/" name, Fixture, NULL, set_up, function, tear_down)
 
 int main(int argc, char **argv) {

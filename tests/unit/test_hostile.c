@@ -1,12 +1,14 @@
-/* test_hostile.c - who can write to a replica's directory can damage that replica, and nothing else: no call on it lasts for
- * ever, nothing outside is touched, and what can't be used is set aside so that a new one takes its place. */
+/* test_hostile.c - who can write to a replica's directory can damage that replica, and nothing
+ * else: no call on it lasts for ever, nothing outside is touched, and what can't be used is set
+ * aside so that a new one takes its place. */
 #include "replica_fixture.h"
 #include "storage/sqlite/quarantine.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define FOR_EVER "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c"
+#define FOR_EVER                                                                                   \
+  "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c"
 
 static void assert_refused(Fixture *fixture, int code) {
   g_autoptr(GError) error = NULL;
@@ -33,9 +35,12 @@ static void assert_begins_anew(Fixture *fixture) {
 /* Triggers do nothing, whether they come while the replica is open or before. */
 static void triggers_are_idle(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
-  raw_sql(fixture, "CREATE TABLE t (x); CREATE TRIGGER a AFTER INSERT ON record BEGIN INSERT INTO t " FOR_EVER "; END;"
-                   "CREATE TRIGGER b AFTER UPDATE ON meta BEGIN INSERT INTO t " FOR_EVER "; END;"
-                   "CREATE TRIGGER c AFTER DELETE ON record BEGIN INSERT INTO t " FOR_EVER "; END");
+  raw_sql(
+      fixture,
+      "CREATE TABLE t (x); CREATE TRIGGER a AFTER INSERT ON record BEGIN INSERT INTO t " FOR_EVER
+      "; END;"
+      "CREATE TRIGGER b AFTER UPDATE ON meta BEGIN INSERT INTO t " FOR_EVER "; END;"
+      "CREATE TRIGGER c AFTER DELETE ON record BEGIN INSERT INTO t " FOR_EVER "; END");
   for (guint i = 0; i < 2; i++) {
     put_text(fixture->replica, "k", 2 + i, 2 + i, "y");
     put_text(fixture->replica, "l", 2 + i, 2 + i, "y");
@@ -56,7 +61,8 @@ static void exchanged_table_is_found(Fixture *fixture, gconstpointer sql) {
   put_text(fixture->replica, "k", 1, 1, "x");
   raw_sql(fixture, sql);
   begin(fixture->replica);
-  g_assert_false(fixture->replica->ops->record_apply(fixture->replica, record, TRUE, &result, &error));
+  g_assert_false(
+      fixture->replica->ops->record_apply(fixture->replica, record, TRUE, &result, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   fixture->replica->ops->rollback(fixture->replica);
   fixture_close(fixture);
@@ -83,7 +89,8 @@ static void put_big_endian(guint8 *to, guint n, guint value) {
   }
 }
 
-/* Each page of the table leads 400 times to the next one, and the last one has its row: 400^5 of them. */
+/* Each page of the table leads 400 times to the next one, and the last one has its row: 400^5 of
+ * them. */
 static void endless_table_ends(Fixture *fixture, gconstpointer data) {
   enum { PAGE = 4096, LEVELS = 5, CELLS = 400 };
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL), *bytes = NULL;
@@ -92,7 +99,8 @@ static void endless_table_ends(Fixture *fixture, gconstpointer data) {
   meta.view = (QfsView){.nodes = 1, .replicas = 1, .epoch = 9, .in_sync = 1};
   store_meta(fixture->replica, &meta);
   fixture_close(fixture);
-  g_autofree char *root = raw_text(fixture, "select rootpage from sqlite_schema where name = 'view_node'");
+  g_autofree char *root =
+      raw_text(fixture, "select rootpage from sqlite_schema where name = 'view_node'");
   g_assert_true(g_file_get_contents(path, &bytes, &len, NULL));
   const guint first = (guint)atoi(root) - 1, old = (guint)(len / PAGE);
   g_autofree guint8 *file = g_malloc0(len + LEVELS * PAGE);
@@ -123,13 +131,15 @@ static void endless_table_ends(Fixture *fixture, gconstpointer data) {
 
 /* ---- files ---- */
 
-static const char *const files[] = {"replica.db",      "replica.db-wal",  "replica.db-shm", "replica.db-journal",
-                                    "replica.db-redo", "replica.db-data", "replica.lock"};
+static const char *const files[] = {"replica.db",         "replica.db-wal",  "replica.db-shm",
+                                    "replica.db-journal", "replica.db-redo", "replica.db-data",
+                                    "replica.lock"};
 
 typedef enum { DIRECTORY, PIPE, LINK, DANGLING, KINDS } Kind;
 
 static void plant(Kind kind, const char *path, const char *elsewhere) {
-  g_autofree char *inside = g_build_filename(path, "file", NULL), *nowhere = g_strconcat(elsewhere, "-nowhere", NULL);
+  g_autofree char *inside = g_build_filename(path, "file", NULL),
+                  *nowhere = g_strconcat(elsewhere, "-nowhere", NULL);
   g_unlink(path);
   switch (kind) {
   case DIRECTORY:
@@ -150,12 +160,14 @@ static void plant(Kind kind, const char *path, const char *elsewhere) {
   }
 }
 
-/* Something else stands in the place of a file: a new replica takes the place of all, and what a link led to is as it was. */
+/* Something else stands in the place of a file: a new replica takes the place of all, and what a
+ * link led to is as it was. */
 static void odd_files_go_aside(Fixture *fixture, gconstpointer data) {
   const char *name = data;
   Fixture other;
   fixture_set_up(&other, NULL);
-  g_autofree char *path = g_build_filename(fixture->dir, name, NULL), *elsewhere = g_build_filename(other.dir, "file", NULL);
+  g_autofree char *path = g_build_filename(fixture->dir, name, NULL),
+                  *elsewhere = g_build_filename(other.dir, "file", NULL);
   g_autofree char *nowhere = g_strconcat(elsewhere, "-nowhere", NULL);
   g_assert_true(g_file_set_contents(elsewhere, "precious", -1, NULL));
   for (guint i = 0; i < 2 * KINDS; i++) { /* twice: what lies aside is in the way of the next */
@@ -201,7 +213,8 @@ static void link_to_another_replica(Fixture *fixture, gconstpointer data) {
 
 /* A new replica is made though somebody filled its place. */
 static void filled_place(Fixture *fixture, gconstpointer data) {
-  g_autofree char *fresh = g_build_filename(fixture->dir, "replica.new", NULL), *file = g_build_filename(fresh, "replica.db", NULL);
+  g_autofree char *fresh = g_build_filename(fixture->dir, "replica.new", NULL),
+                  *file = g_build_filename(fresh, "replica.db", NULL);
   const QfsNodeMeta meta = {.node = 3, .promised_epoch = 7};
   g_autoptr(GError) error = NULL;
   fixture_close(fixture);
@@ -252,8 +265,10 @@ static void add(const char *path, gconstpointer data, void (*test)(Fixture *, gc
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   add("/storage/hostile/triggers", NULL, triggers_are_idle);
-  add("/storage/hostile/view-for-a-table", "DROP TABLE record; CREATE VIEW record AS " FOR_EVER, exchanged_table_is_found);
-  add("/storage/hostile/another-table", "DROP TABLE record; CREATE TABLE record (dir, name)", exchanged_table_is_found);
+  add("/storage/hostile/view-for-a-table", "DROP TABLE record; CREATE VIEW record AS " FOR_EVER,
+      exchanged_table_is_found);
+  add("/storage/hostile/another-table", "DROP TABLE record; CREATE TABLE record (dir, name)",
+      exchanged_table_is_found);
   add("/storage/hostile/index", NULL, foreign_index_goes);
   add("/storage/hostile/endless-table", NULL, endless_table_ends);
   add("/storage/hostile/endless-data", NULL, endless_data);

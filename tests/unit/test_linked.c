@@ -18,7 +18,8 @@ static QfsStatus link_to(Fixture *f, const char *path, const char *name, QfsReco
   return run(f, request, out_file);
 }
 
-static QfsStatus rename_to(Fixture *f, const char *path, const char *name, guint flags, const char *keep) {
+static QfsStatus rename_to(Fixture *f, const char *path, const char *name, guint flags,
+                           const char *keep) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->key2 = key_of(f, name);
@@ -27,7 +28,8 @@ static QfsStatus rename_to(Fixture *f, const char *path, const char *name, guint
   return run(f, request, NULL);
 }
 
-static QfsStatus unlink_name(Fixture *f, const char *path, const char *keep, QfsRecord **out_record) {
+static QfsStatus unlink_name(Fixture *f, const char *path, const char *keep,
+                             QfsRecord **out_record) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
@@ -45,7 +47,8 @@ static QfsRecord *record_of(Fixture *f, const char *path) {
   return record;
 }
 
-/* The key has this value, of a file with so many names (0: a key without links; value NULL: there is none). */
+/* The key has this value, of a file with so many names (0: a key without links; value NULL: there
+ * is none). */
 static void assert_is(Fixture *f, const char *key, const char *value, guint nlink) {
   g_autofree char *found = get(f, key, NULL);
   g_assert_cmpstr(found, ==, value);
@@ -67,8 +70,8 @@ static void assert_count(Fixture *f, const char *dir, guint n) {
 }
 
 static void test_link(Fixture *f, gconstpointer data) {
-  /* All names of a file have its value and its attributes, whichever it is changed by; nothing is left when the last is
-   * gone. */
+  /* All names of a file have its value and its attributes, whichever it is changed by; nothing is
+   * left when the last is gone. */
   g_autoptr(QfsRecord) file = NULL;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_autoptr(QfsRecord) before = record_of(f, "a");
@@ -119,7 +122,8 @@ static void test_refusals(Fixture *f, gconstpointer data) {
 }
 
 static void test_rename(Fixture *f, gconstpointer data) {
-  /* A name moves, is replaced, and is exchanged without the file; of two names of one file rename changes nothing. */
+  /* A name moves, is replaced, and is exchanged without the file; of two names of one file rename
+   * changes nothing. */
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(put(f, "p", "plain"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", NULL), ==, QFS_OK);
@@ -158,7 +162,8 @@ static void test_tree(Fixture *f, gconstpointer data) {
 }
 
 static void test_kept(Fixture *f, gconstpointer data) {
-  /* A file in chunks that is to be kept when it loses its last name stays readable under the key given. */
+  /* A file in chunks that is to be kept when it loses its last name stays readable under the key
+   * given. */
   g_autofree char *large = g_strnfill(300000, 'x');
   g_autoptr(QfsRecord) kept = NULL;
   g_assert_cmpint(put(f, "a", large), ==, QFS_OK);
@@ -173,12 +178,14 @@ static void test_kept(Fixture *f, gconstpointer data) {
   request->record = qfs_record_ref(kept);
   request->length = 300000;
   g_assert_cmpint(run_request(f, request), ==, QFS_OK);
-  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data), large, 300000);
+  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data), large,
+                  300000);
   qfs_request_free(request);
   g_assert_cmpint(link_to(f, kept->key, "c", NULL), ==, QFS_NOT_FOUND);
 }
 
-static QfsStatus delete_at(Fixture *f, const char *key, guint64 timestamp, gboolean *out_superseded) {
+static QfsStatus delete_at(Fixture *f, const char *key, guint64 timestamp,
+                           gboolean *out_superseded) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = QFS_REMOVE_TIMESTAMP;
   request->timestamp = timestamp;
@@ -197,7 +204,8 @@ static QfsStatus put_at(Fixture *f, const char *key, const char *value, guint64 
 }
 
 static void test_timestamps(Fixture *f, gconstpointer data) {
-  /* A delete with a timestamp takes the name away if no newer version of the file is stored, and is remembered. */
+  /* A delete with a timestamp takes the name away if no newer version of the file is stored, and is
+   * remembered. */
   gboolean superseded;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", NULL), ==, QFS_OK);
@@ -230,8 +238,8 @@ static void test_many(Fixture *f, gconstpointer data) {
   assert_is(f, "n17", "one", 300);
 }
 
-/* In the closed store the file has so many names; the records of most of them are missing. Returns how many nodes
- * hold the file. */
+/* In the closed store the file has so many names; the records of most of them are missing. Returns
+ * how many nodes hold the file. */
 static guint claim_names(Fixture *f, const char *key, guint nlink) {
   guint holders = 0;
   for (guint node = 1; node <= f->config.nodes; node++) {
@@ -255,8 +263,8 @@ static guint claim_names(Fixture *f, const char *key, guint nlink) {
 }
 
 static void test_limit(Fixture *f, gconstpointer data) {
-  /* The last name that a file may have is given, the next one is refused and changes nothing, and is given again when
-   * another one is gone. */
+  /* The last name that a file may have is given, the next one is refused and changes nothing, and
+   * is given again when another one is gone. */
   g_autoptr(QfsRecord) file = NULL;
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "a", "b", &file), ==, QFS_OK);

@@ -1,8 +1,8 @@
-/* Goal: the table of injected faults means what link_faults.h says, its parsers take nothing else, and
- * what is printed parses to the same. */
-#include "cluster/replicas/runtime/delay_line.h"
+/* Goal: the table of injected faults means what link_faults.h says, its parsers take nothing else,
+ * and what is printed parses to the same. */
 #include "cluster/replicas/protocol/link_faults.h"
 #include "cluster/replicas/protocol/placement.h"
+#include "cluster/replicas/runtime/delay_line.h"
 
 #include <pthread.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* What many lives of a store leave in the record of a value that is overwritten in place in each of them. */
+/* What many lives of a store leave in the record of a value that is overwritten in place in each of
+ * them. */
 #include "engine_fixture.h"
 
 #define LIVES 40
@@ -22,8 +23,9 @@ static void wait_for_reclaiming(Fixture *f) {
 }
 
 static void test_spans(Fixture *f, gconstpointer timeout_ms) {
-  /* Each life adds a span, for what the one before may have left is not known. Once there are some, a life that lasts
-   * until chunks were looked through brings them down to two: of the lives before, and of this one. */
+  /* Each life adds a span, for what the one before may have left is not known. Once there are some,
+   * a life that lasts until chunks were looked through brings them down to two: of the lives
+   * before, and of this one. */
   g_autofree char *value = g_strnfill(300000, 'v');
   g_assert_cmpint(put(f, "big", value), ==, QFS_OK);
   for (guint i = 0; i < LIVES; i++) {
@@ -41,9 +43,9 @@ static void test_spans(Fixture *f, gconstpointer timeout_ms) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
-  g_test_add("/cluster/lives/spans-stay-few-when-closed-in-order", Fixture, GUINT_TO_POINTER(5000), set_up_without_faults,
-             test_spans, tear_down);
-  g_test_add("/cluster/lives/spans-stay-few-when-ended-at-once", Fixture, GUINT_TO_POINTER(0), set_up_without_faults,
-             test_spans, tear_down);
+  g_test_add("/cluster/lives/spans-stay-few-when-closed-in-order", Fixture, GUINT_TO_POINTER(5000),
+             set_up_without_faults, test_spans, tear_down);
+  g_test_add("/cluster/lives/spans-stay-few-when-ended-at-once", Fixture, GUINT_TO_POINTER(0),
+             set_up_without_faults, test_spans, tear_down);
   return g_test_run();
 }

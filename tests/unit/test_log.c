@@ -1,5 +1,6 @@
-/* Goal: what is logged is in the log's file, in the order in which it came, whatever becomes of that file, and when the daemon
- * dies of its own mistake as well; and the latest of it is kept in memory. */
+/* Goal: what is logged is in the log's file, in the order in which it came, whatever becomes of
+ * that file, and when the daemon dies of its own mistake as well; and the latest of it is kept in
+ * memory. */
 #include "fs/util/log.h"
 #include "fs/util/log_file.h"
 
@@ -85,8 +86,8 @@ static void test_gap(Fixture *fixture, gconstpointer data) {
 }
 
 static void test_waits(Fixture *fixture, gconstpointer data) {
-  /* Until the disk takes lines, which here the thread's start stands for, who logs does not wait. What was too much is told in its
-   * place, also when nothing more is logged. */
+  /* Until the disk takes lines, which here the thread's start stands for, who logs does not wait.
+   * What was too much is told in its place, also when nothing more is logged. */
   GError *error = NULL;
   g_autoptr(GString) expected = g_string_new(NULL);
   fixture->file = qfs_log_file_open(fixture->path, &error);
@@ -138,7 +139,9 @@ static void test_kept(void) {
 
   g_warning("strange\x1b[31m\nline");
   g_autofree char *fault = qfs_log_last_fault(&at_us);
-  g_assert_true(g_regex_match_simple("^\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\d[-+]\\d\\d:\\d\\d warning: strange\\?\\[31m line$", fault, 0, 0));
+  g_assert_true(g_regex_match_simple(
+      "^\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\d[-+]\\d\\d:\\d\\d warning: strange\\?\\[31m line$",
+      fault, 0, 0));
   g_assert_cmpint(at_us, >=, before_us);
   g_autofree char *text = qfs_log_recent();
   g_auto(GStrv) lines = g_strsplit(text, "\n", -1);

@@ -1,5 +1,5 @@
-/* Goal: a mount that only another mount namespace has is found there, and another one that got its device number is not taken for
- * it. */
+/* Goal: a mount that only another mount namespace has is found there, and another one that got its
+ * device number is not taken for it. */
 #include "fs/mount/mount_users.h"
 
 #include <sched.h>
@@ -10,7 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Mounts a tmpfs of the source "a b" on `dir` for itself alone, writes its minor number to `fd`, 0 if it may not, and waits. */
+/* Mounts a tmpfs of the source "a b" on `dir` for itself alone, writes its minor number to `fd`, 0
+ * if it may not, and waits. */
 G_GNUC_NORETURN static void mount_apart(const char *dir, int fd) {
   struct stat st;
   guint number = 0;

@@ -11,7 +11,8 @@
 static const QfsReplicaOps *real;
 static int countdown; /* 0: no fault; 1: the next call fails */
 static QfsReplicaError fault_code;
-static const QfsReplicaStats *disk; /* what the file and its disk are said to have; NULL: what they have */
+/* what the file and its disk are said to have; NULL: what they have */
+static const QfsReplicaStats *disk;
 static const char *fault_key; /* record_apply of this key finds the disk full, always */
 static guint commits, durable_commits, rollbacks;
 static guint looks; /* calls of stats */
@@ -307,8 +308,8 @@ static void test_epochs(Fixture *f, gconstpointer data) {
 }
 
 static void test_promise(Fixture *f, gconstpointer data) {
-  /* A promise is durable, leaves the view alone, and refuses what is older, views and promises too. It raises the
-   * generation if the replica is believed. */
+  /* A promise is durable, leaves the view alone, and refuses what is older, views and promises too.
+   * It raises the generation if the replica is believed. */
   f->epoch = 5;
   add_view(f, 5);
   add(f, QFS_MESSAGE_PROMISE)->id = 7;
@@ -624,7 +625,8 @@ static void test_purge(Fixture *f, gconstpointer data) {
     g_assert_cmpuint(held(f, "gone"), ==, i == 0 ? 20 : 0);
     g_assert_cmpuint(held(f, "new"), ==, 30);
   }
-  /* A tombstone that was collected elsewhere gives way to a later operation, and to no earlier one. */
+  /* A tombstone that was collected elsewhere gives way to a later operation, and to no earlier
+   * one. */
   apply = add(f, QFS_MESSAGE_APPLY);
   apply->records = qfs_records_new();
   g_ptr_array_add(apply->records, tombstone_of("stayed", 20, 5));
@@ -669,15 +671,17 @@ static void test_no_space(Fixture *f, gconstpointer data) {
 
 typedef enum { NEW, OVERDUE, TOMBSTONE } Brings;
 
-/* 0.5 MiB that are new, or that others have already, or a tombstone: the answer with so many MiB that are free, that can
- * be used again in the file, and that the file is yet to grow by. */
-static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 reusable_mib, guint64 owed_mib) {
+/* 0.5 MiB that are new, or that others have already, or a tombstone: the answer with so many MiB
+ * that are free, that can be used again in the file, and that the file is yet to grow by. */
+static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 reusable_mib,
+                           guint64 owed_mib) {
   static guint64 cookie = 1000;
   g_autofree char *data = g_strnfill(QFS_CHUNK_SIZE, 'x');
   const QfsReplicaStats said = {
       .disk_free = free_mib << 20, .reusable = reusable_mib << 20, .owed = owed_mib << 20};
-  QfsMessage *message = what == TOMBSTONE ? add_put(f, "gone", 10, 1, "")
-                                          : add_chunks(f, QFS_MESSAGE_CHUNKS, (QfsObjectId){1, 2}, 10, 8, data);
+  QfsMessage *message = what == TOMBSTONE
+                            ? add_put(f, "gone", 10, 1, "")
+                            : add_chunks(f, QFS_MESSAGE_CHUNKS, (QfsObjectId){1, 2}, 10, 8, data);
   if (what == TOMBSTONE)
     ((QfsRecord *)message->records->pdata[0])->kind = QFS_KIND_TOMBSTONE;
   message->is_overdue = what == OVERDUE;
@@ -689,8 +693,9 @@ static QfsStatus with_room(Fixture *f, Brings what, guint64 free_mib, guint64 re
 }
 
 static void test_room(Fixture *f, gconstpointer data) {
-  /* With three replicas 0.5 MiB take up to 3.75 MiB, 4 MiB are a reserve. Where the file itself has room, 1 MiB of the
-   * disk and what one copy takes stay free: for a node that lacks what others took. Deletes need nothing. */
+  /* With three replicas 0.5 MiB take up to 3.75 MiB, 4 MiB are a reserve. Where the file itself has
+   * room, 1 MiB of the disk and what one copy takes stay free: for a node that lacks what others
+   * took. Deletes need nothing. */
   add_view(f, 1);
   f->epoch = 1;
   run(f);
@@ -698,7 +703,8 @@ static void test_room(Fixture *f, gconstpointer data) {
   g_assert_cmpint(with_room(f, NEW, 7, 0, 0), ==, QFS_NO_SPACE);
   g_assert_cmpint(with_room(f, NEW, 3, 30, 0), ==, QFS_OK);
   g_assert_cmpint(with_room(f, NEW, 2, 30, 0), ==, QFS_NO_SPACE);
-  g_assert_cmpint(with_room(f, NEW, 12, 0, 2), ==, QFS_NO_SPACE); /* its neighbours may owe as much */
+  /* its neighbours may owe as much */
+  g_assert_cmpint(with_room(f, NEW, 12, 0, 2), ==, QFS_NO_SPACE);
   g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
   g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 2), ==, QFS_NO_SPACE);
   g_assert_cmpint(with_room(f, OVERDUE, 1, 0, 0), ==, QFS_NO_SPACE);
@@ -741,8 +747,8 @@ static void test_bad_row(Fixture *f, gconstpointer data) {
   g_autofree char *path = g_build_filename(f->dir, "replica.db", NULL);
   sqlite3 *db = NULL;
   g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
-  g_assert_cmpint(sqlite3_exec(db, "UPDATE record SET mode = 1 WHERE name = 'a'", NULL, NULL, NULL), ==,
-                  SQLITE_OK);
+  g_assert_cmpint(sqlite3_exec(db, "UPDATE record SET mode = 1 WHERE name = 'a'", NULL, NULL, NULL),
+                  ==, SQLITE_OK);
   sqlite3_close(db);
   reopen_node(f); /* which knows of no row what it wrote itself */
   add_put(f, "b", 11, 3, "3");

@@ -56,9 +56,10 @@ static void test_replicas_follow_nodes(void) {
 }
 
 static void test_everything(void) {
-  g_autoptr(QfsOptions) options = parse(
-      "store=/s,nodes=7,replicas=5,node2=/disk2/q,node7=/disk7,sync,timeout=100,tombstone_grace=0,scrub_period=60,cached_names=7,"
-      "faults,engine=embedded");
+  g_autoptr(QfsOptions) options =
+      parse("store=/s,nodes=7,replicas=5,node2=/disk2/q,node7=/"
+            "disk7,sync,timeout=100,tombstone_grace=0,scrub_period=60,cached_names=7,"
+            "faults,engine=embedded");
   g_assert_true(qfs_options_settle(options, NULL));
   g_assert_cmpstr(options->engine.store, ==, "/s");
   g_assert_cmpuint(options->engine.nodes, ==, 7);
@@ -78,8 +79,13 @@ static void test_size(void) {
   static const struct {
     const char *value;
     guint64 bytes;
-  } cases[] = {{"0", 0}, {"5000", 5000}, {"3K", 3 << 10}, {"7m", 7 << 20}, {"10G", G_GUINT64_CONSTANT(10) << 30},
-               {"2T", G_GUINT64_CONSTANT(2) << 40}, {"4194304T", G_GUINT64_CONSTANT(1) << 62}};
+  } cases[] = {{"0", 0},
+               {"5000", 5000},
+               {"3K", 3 << 10},
+               {"7m", 7 << 20},
+               {"10G", G_GUINT64_CONSTANT(10) << 30},
+               {"2T", G_GUINT64_CONSTANT(2) << 40},
+               {"4194304T", G_GUINT64_CONSTANT(1) << 62}};
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
     g_autofree char *list = g_strconcat("size=", cases[i].value, NULL);
     g_autoptr(QfsOptions) options = parse(list);

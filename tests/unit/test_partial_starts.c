@@ -1,4 +1,5 @@
-/* Goal: what the view says of starts that did not meet all nodes stays small, and says no less than it did. */
+/* Goal: what the view says of starts that did not meet all nodes stays small, and says no less than
+ * it did. */
 #include "cluster/replicas/coordinator_private.h"
 
 #define NODES 12
@@ -21,7 +22,9 @@ static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   c->view = view;
 }
 
-static QfsNodeSet pair(guint a, guint b) { return QFS_NODE_BIT(a) | QFS_NODE_BIT(b); }
+static QfsNodeSet pair(guint a, guint b) {
+  return QFS_NODE_BIT(a) | QFS_NODE_BIT(b);
+}
 
 /* Of keys that both of these nodes hold: one. */
 static guint64 hash_at(const QfsCoordinator *c, QfsNodeSet nodes) {
@@ -63,12 +66,15 @@ static void test_given_up(void) {
   g_autofree QfsCoordinator *c = coordinator_new();
   c->peer[1].evicted = c->peer[2].evicted = TRUE;
   start(c, 7, pair(1, 2) | QFS_NODE_BIT(3));
-  g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 2) | QFS_NODE_BIT(4))), ==, QFS_SEQ(7, 0));
+  g_assert_cmpuint(
+      qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 2) | QFS_NODE_BIT(4))), ==,
+      QFS_SEQ(7, 0));
   g_assert_cmpuint(qfs_partial_start_voids(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 3))), ==, 0);
 }
 
 static void test_too_many(void) {
-  /* More starts than the view can name, each without two others: then all keys are blocked, and no entry is lost. */
+  /* More starts than the view can name, each without two others: then all keys are blocked, and no
+   * entry is lost. */
   g_autofree QfsCoordinator *c = coordinator_new();
   guint64 epoch = 1;
   for (guint a = 1; a <= NODES; a++)
@@ -78,7 +84,8 @@ static void test_too_many(void) {
   const QfsView before = c->view;
   start(c, epoch, pair(NODES - 1, NODES));
   g_assert_cmpuint(c->view.n_partial_starts, ==, QFS_PARTIAL_STARTS_MAX);
-  g_assert_cmpmem(c->view.partial_starts, sizeof before.partial_starts, before.partial_starts, sizeof before.partial_starts);
+  g_assert_cmpmem(c->view.partial_starts, sizeof before.partial_starts, before.partial_starts,
+                  sizeof before.partial_starts);
   c->blocked = TRUE; /* as it is when such an entry is made */
   for (guint64 hash = 1; hash < 100; hash++)
     g_assert_true(qfs_is_blocked(c, hash));

@@ -43,7 +43,8 @@ static void test_order(void) {
 }
 
 static void test_balance(void) {
-  g_test_message("goal: the keys of one directory spread evenly: within a tenth of the mean over 20,000 keys");
+  g_test_message(
+      "goal: the keys of one directory spread evenly: within a tenth of the mean over 20,000 keys");
   guint count[6] = {0};
   for (guint i = 0; i < 20000; i++) {
     g_autofree char *key = g_strdup_printf("dir/file-%u", i);
@@ -58,7 +59,8 @@ static void test_balance(void) {
 }
 
 static void test_stable(void) {
-  g_test_message("goal: placement never changes between versions: data would be looked for elsewhere");
+  g_test_message(
+      "goal: placement never changes between versions: data would be looked for elsewhere");
   static const QfsNodeSet expected[] = {0x0d, 0x07, 0x1c, 0x0b};
   for (guint64 i = 0; i < G_N_ELEMENTS(expected); i++)
     g_assert_cmpuint(qfs_placement_holders((i + 1) * 1000003, qfs_set_all(5), 3), ==, expected[i]);

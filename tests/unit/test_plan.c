@@ -1,4 +1,5 @@
-/* test_plan.c - layouts of values: a random run of writes and truncations against a plain buffer. */
+/* test_plan.c - layouts of values: a random run of writes and truncations against a plain
+ * buffer. */
 #include "cluster/value_layout.h"
 
 #include <string.h>
@@ -15,7 +16,8 @@ static void store_apply(Store *store, QfsPlan *plan) {
   for (guint i = 0; i < plan->chunks->len; i++) {
     const QfsPlanChunk *chunk = &g_array_index(plan->chunks, QfsPlanChunk, i);
     gpointer slot = GUINT_TO_POINTER((guint)chunk->index);
-    GBytes *base = qfs_plan_wants_row(plan, chunk) ? g_hash_table_lookup(store->chunks, slot) : NULL;
+    GBytes *base =
+        qfs_plan_wants_row(plan, chunk) ? g_hash_table_lookup(store->chunks, slot) : NULL;
     GBytes *data = qfs_plan_chunk_data(chunk, base);
     qfs_plan_count(plan, chunk, base, data);
     g_assert_cmpuint(g_bytes_get_size(data), <=, QFS_CHUNK_SIZE);
@@ -78,7 +80,8 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
         memset(model + to, 0, size - to);
       size = to;
     } else if ((what == 2 || what == 5) && size > 0) {
-      gsize len = g_rand_int_range(rand, 1, max_len), offset = (gsize)g_rand_int_range(rand, 0, max_offset);
+      gsize len = g_rand_int_range(rand, 1, max_len),
+            offset = (gsize)g_rand_int_range(rand, 0, max_offset);
       gboolean keep = what == 2;
       plan = qfs_plan_zero(store.record, offset, len, keep);
       if (offset < size)

@@ -126,13 +126,14 @@ static void order_is_total(void) {
   }
 }
 
-/* Versions of one timestamp: whatever order they come in, and whatever times, modes and owners each gets on the way, the same
- * value is left. */
+/* Versions of one timestamp: whatever order they come in, and whatever times, modes and owners each
+ * gets on the way, the same value is left. */
 static void same_value_wins_in_any_order(void) {
   enum { N = 5 };
   const char *const texts[N] = {"aaa", "zzz", "a longer one", "", "m"};
   const char *left = NULL;
-  for (guint number = 0; number < 3125 * 4; number++) { /* every sequence of five, four times with other attributes */
+  /* every sequence of five, four times with other attributes */
+  for (guint number = 0; number < 3125 * 4; number++) {
     g_autoptr(QfsRecord) winner = NULL;
     guint seen = 0, order = number / 4;
     for (guint i = 0; i < N; i++, order /= N) {
@@ -148,7 +149,8 @@ static void same_value_wins_in_any_order(void) {
     }
     if (seen != (1u << N) - 1)
       continue;
-    g_autofree char *text = g_strndup(g_bytes_get_data(winner->tail, NULL), g_bytes_get_size(winner->tail));
+    g_autofree char *text =
+        g_strndup(g_bytes_get_data(winner->tail, NULL), g_bytes_get_size(winner->tail));
     for (guint i = 0; left == NULL && i < N; i++)
       left = strcmp(text, texts[i]) == 0 ? texts[i] : NULL;
     g_assert_cmpstr(text, ==, left);
@@ -239,7 +241,9 @@ static void move_the_border(QfsRecord *r) {
 }
 
 /* No two different records have the same encoding or the same checksum. */
-static void change_number(QfsRecord *record) { record->number++; }
+static void change_number(QfsRecord *record) {
+  record->number++;
+}
 
 static void every_field_is_encoded(void) {
   static const Change changes[] = {
@@ -256,7 +260,8 @@ static void every_field_is_encoded(void) {
     g_autoptr(GBytes) changed_bytes = qfs_record_canonical(changed);
     g_assert_false(g_bytes_equal(bytes, changed_bytes));
     g_assert_cmpint(qfs_record_compare(original, changed), !=, 0);
-    g_assert_cmpint(qfs_record_compare(original, changed), ==, -qfs_record_compare(changed, original));
+    g_assert_cmpint(qfs_record_compare(original, changed), ==,
+                    -qfs_record_compare(changed, original));
     g_assert_cmpuint(qfs_record_checksum(original), !=, qfs_record_checksum(changed));
   }
   g_autoptr(QfsRecord) other_key = value("l", 3, "blue");
@@ -368,7 +373,6 @@ static void key_splits_at_last_slash(void) {
   check_split("/a", "/", "a");
   check_split("/a/b", "/a", "b");
   check_split("//a", "//", "a");
-
 }
 
 static const char *key_of_number(guint64 number, gconstpointer unused) {

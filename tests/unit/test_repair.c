@@ -1,4 +1,5 @@
-/* Damage of replicas below a running store: what was damaged is answered from a good copy, and mended. */
+/* Damage of replicas below a running store: what was damaged is answered from a good copy, and
+ * mended. */
 #include "engine_fixture.h"
 
 #include <sqlite3.h>
@@ -15,7 +16,8 @@ static sqlite3 *open_replica(Fixture *f, guint node) {
   return db;
 }
 
-/* Runs SQL on a node's replica as someone with the sqlite3 shell would; returns how many rows changed. */
+/* Runs SQL on a node's replica as someone with the sqlite3 shell would; returns how many rows
+ * changed. */
 static int run_sql(Fixture *f, guint node, const char *sql) {
   sqlite3 *db = open_replica(f, node);
   g_assert_cmpint(sqlite3_exec(db, sql, NULL, NULL, NULL), ==, SQLITE_OK);
@@ -62,8 +64,9 @@ static void wait_until(Fixture *f, Holds holds) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
     done = holds(f, status);
     if (!done && g_get_monotonic_time() > until_us)
-      g_error("waited in vain: quorum %d, unsettled %" G_GUINT64_FORMAT ", bad %" G_GUINT64_FORMAT "+%" G_GUINT64_FORMAT
-              ", mended %" G_GUINT64_FORMAT, status->quorum, status->unsettled, status->count.bad_records,
+      g_error("waited in vain: quorum %d, unsettled %" G_GUINT64_FORMAT ", bad %" G_GUINT64_FORMAT
+              "+%" G_GUINT64_FORMAT ", mended %" G_GUINT64_FORMAT,
+              status->quorum, status->unsettled, status->count.bad_records,
               status->count.bad_chunks, status->count.repaired_records);
     qfs_engine_status_free(status);
     g_usleep(2000);
@@ -77,11 +80,13 @@ static gboolean is_settled(Fixture *f, const QfsEngineStatus *status) {
   return in_sync == status->nodes && status->unsettled == 0 && status->quorum;
 }
 
-#define DUMP "SELECT dir || '/' || name || ' ' || timestamp || ' ' || digest || ' ' || checksum" \
-             " FROM record WHERE name <> 'pushes' ORDER BY dir, name"
+#define DUMP                                                                                       \
+  "SELECT dir || '/' || name || ' ' || timestamp || ' ' || digest || ' ' || checksum"              \
+  " FROM record WHERE name <> 'pushes' ORDER BY dir, name"
 
 static gboolean all_mended(Fixture *f, const QfsEngineStatus *status) {
-  return status->count.bad_records > 0 && status->count.repaired_records == status->count.bad_records;
+  return status->count.bad_records > 0 &&
+         status->count.repaired_records == status->count.bad_records;
 }
 
 static gboolean all_mended_that_gets_met(Fixture *f, const QfsEngineStatus *status) {
@@ -101,10 +106,12 @@ static void test_get(Fixture *f, gconstpointer data) {
   /* A node that answered late is not asked for a while: until then no get meets its rows. */
   wait_until(f, all_mended_that_gets_met);
   wait_until(f, is_settled);
-  /* Not all of them were met. Each that was good is as it was, each that was bad is as it was, or still bad. */
+  /* Not all of them were met. Each that was good is as it was, each that was bad is as it was, or
+   * still bad. */
   g_autofree char *after = query(f, 2, DUMP);
   g_assert_cmpstr(after, ==, before);
-  g_autofree char *left = query(f, 2, "SELECT count(*) FROM record WHERE kind = 1 AND hex(data) LIKE '%00'");
+  g_autofree char *left =
+      query(f, 2, "SELECT count(*) FROM record WHERE kind = 1 AND hex(data) LIKE '%00'");
   g_assert_cmpint(atoi(left), <, n);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->count.repaired_records, ==, (guint)(n - atoi(left)));
@@ -113,8 +120,8 @@ static void test_get(Fixture *f, gconstpointer data) {
 }
 
 static void test_put(Fixture *f, gconstpointer data) {
-  /* Every record at one node rots so that nothing can be compared with it: puts and deletes go on, and reach
-   * that node, too. */
+  /* Every record at one node rots so that nothing can be compared with it: puts and deletes go on,
+   * and reach that node, too. */
   put_keys(f);
   wait_until(f, is_settled);
   close_engine(f); /* a node knows of no row that an earlier one of its lives wrote */
@@ -124,7 +131,8 @@ static void test_put(Fixture *f, gconstpointer data) {
   assert_keys(f);
   wait_until(f, all_mended);
   wait_until(f, is_settled);
-  g_autofree char *left = query(f, 3, "SELECT count(*) FROM record WHERE kind = 1 AND mode <> 33188");
+  g_autofree char *left =
+      query(f, 3, "SELECT count(*) FROM record WHERE kind = 1 AND mode <> 33188");
   g_assert_cmpstr(left, ==, "0;");
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->count.rebuilt, ==, 0);
@@ -132,8 +140,9 @@ static void test_put(Fixture *f, gconstpointer data) {
 }
 
 static void test_put_needs_row(Fixture *f, gconstpointer data) {
-  /* With two replicas a put needs both. One of them has a bad row there: the put waits until that is mended, which
-   * must not wait for the put; and a rename, which keeps its keys locked, neither. */
+  /* With two replicas a put needs both. One of them has a bad row there: the put waits until that
+   * is mended, which must not wait for the put; and a rename, which keeps its keys locked,
+   * neither. */
   close_engine(f);
   remove_tree(f->config.store);
   f->config.nodes = f->config.replicas = 2;
@@ -190,7 +199,8 @@ static void test_scrub(Fixture *f, gconstpointer data) {
   /* A scrub finds every bad row and every difference, and afterwards each replica is as before. */
   put_keys(f);
   wait_until(f, is_settled);
-  g_autofree char *before1 = query(f, 1, DUMP), *before2 = query(f, 2, DUMP), *before3 = query(f, 3, DUMP);
+  g_autofree char *before1 = query(f, 1, DUMP), *before2 = query(f, 2, DUMP),
+                  *before3 = query(f, 3, DUMP);
   const int rotten = run_sql(f, 2, "UPDATE record SET data = data || x'00' WHERE kind = 1");
   const int gone = run_sql(f, 1, "DELETE FROM record WHERE kind = 1 AND rowid % 2 = 0");
   g_assert_cmpint(rotten, >, 5);
@@ -198,7 +208,8 @@ static void test_scrub(Fixture *f, gconstpointer data) {
   scrub(f, QFS_SCRUB_VERIFY);
   assert_scrubbed(f, (guint)rotten, (guint)(rotten + gone));
   move_into_tables(f);
-  g_autofree char *after1 = query(f, 1, DUMP), *after2 = query(f, 2, DUMP), *after3 = query(f, 3, DUMP);
+  g_autofree char *after1 = query(f, 1, DUMP), *after2 = query(f, 2, DUMP),
+                  *after3 = query(f, 3, DUMP);
   g_assert_cmpstr(after1, ==, before1);
   g_assert_cmpstr(after2, ==, before2);
   g_assert_cmpstr(after3, ==, before3);
@@ -206,8 +217,8 @@ static void test_scrub(Fixture *f, gconstpointer data) {
 }
 
 static void test_repair(Fixture *f, gconstpointer data) {
-  /* A repair compares: it brings back what a replica lost and leaves data alone that it does not read; a scrub then
-   * finds that, too. */
+  /* A repair compares: it brings back what a replica lost and leaves data alone that it does not
+   * read; a scrub then finds that, too. */
   put_keys(f);
   wait_until(f, is_settled);
   g_autofree char *before = query(f, 2, DUMP);
@@ -250,8 +261,9 @@ static void test_resurrected(Fixture *f, gconstpointer data) {
 }
 
 /* The sum is that of the bytes, wherever they are. */
-#define CHUNK_DUMP "SELECT object_unique || ' ' || idx || ' ' || version || ' ' || checksum" \
-                   " FROM chunk ORDER BY object_placement, object_unique, idx, version"
+#define CHUNK_DUMP                                                                                 \
+  "SELECT object_unique || ' ' || idx || ' ' || version || ' ' || checksum"                        \
+  " FROM chunk ORDER BY object_placement, object_unique, idx, version"
 
 static QfsStatus read_all(Fixture *f, const char *key, char **out) {
   QfsRequest *found = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
@@ -326,12 +338,15 @@ static gboolean some_are_mended(Fixture *f, const QfsEngineStatus *status) {
 }
 
 static void test_holes(Fixture *f, gconstpointer data) {
-  /* Before anybody looks for rows that are gone: readers see no zeros in their place, and who writes in the middle of a
-   * chunk keeps its other bytes. What they met is given back. */
+  /* Before anybody looks for rows that are gone: readers see no zeros in their place, and who
+   * writes in the middle of a chunk keeps its other bytes. What they met is given back. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
-  for (guint node = 2; node <= 3; node++) /* a chunk that is gone at both would be lost: half of them at each */
-    g_assert_cmpint(run_sql(f, node, node == 2 ? "DELETE FROM chunk WHERE idx % 2 = 0" : "DELETE FROM chunk WHERE idx % 2 = 1"),
+  /* a chunk that is gone at both would be lost: half of them at each */
+  for (guint node = 2; node <= 3; node++)
+    g_assert_cmpint(run_sql(f, node,
+                            node == 2 ? "DELETE FROM chunk WHERE idx % 2 = 0"
+                                      : "DELETE FROM chunk WHERE idx % 2 = 1"),
                     >, 5);
   wait_until(f, some_are_mended); /* a node that answered late is not asked for a while */
   memcpy(value + 200000, "patch", 5);
@@ -344,9 +359,11 @@ static void test_holes(Fixture *f, gconstpointer data) {
 
 static gboolean no_chunk_is_superseded(Fixture *f, const QfsEngineStatus *status) {
   for (guint node = 1; node <= 5; node++) {
-    g_autofree char *n = query(f, node, "SELECT count(*) FROM chunk AS old WHERE EXISTS (SELECT 1 FROM chunk AS new"
-                                        " WHERE new.object_unique = old.object_unique AND new.idx = old.idx"
-                                        " AND new.version > old.version)");
+    g_autofree char *n =
+        query(f, node,
+              "SELECT count(*) FROM chunk AS old WHERE EXISTS (SELECT 1 FROM chunk AS new"
+              " WHERE new.object_unique = old.object_unique AND new.idx = old.idx"
+              " AND new.version > old.version)");
     if (atoi(n) > 0)
       return FALSE;
   }
@@ -354,11 +371,12 @@ static gboolean no_chunk_is_superseded(Fixture *f, const QfsEngineStatus *status
 }
 
 static void test_missing_chunks(Fixture *f, gconstpointer flags) {
-  /* Chunk rows that are gone at one node, of whatever write and under whatever name of the key, are given back by a
-   * scrub, and by a repair, which reads no data. */
+  /* Chunk rows that are gone at one node, of whatever write and under whatever name of the key, are
+   * given back by a scrub, and by a repair, which reads no data. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
-  for (guint i = 0; i < BIG_KEYS; i += 2) { /* data of several writes, and at other nodes than the record */
+  /* data of several writes, and at other nodes than the record */
+  for (guint i = 0; i < BIG_KEYS; i += 2) {
     g_autofree char *key = g_strdup_printf("big%u", i), *name = g_strdup_printf("moved%u", i);
     for (guint k = 0; k < 3; k++)
       g_assert_cmpint(patch(f, key, 1 + i * 65536 + k * 200000, "p"), ==, QFS_OK);
@@ -388,14 +406,17 @@ static void test_unneeded_chunks(Fixture *f, gconstpointer data) {
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
   /* The sign bit of numbers in `chunk` is flipped. */
-  const int gone = run_sql(f, 2, "DELETE FROM chunk WHERE object_unique = (SELECT CASE WHEN min(object_unique) < 0"
-                                 " THEN min(object_unique) + 9223372036854775807 + 1"
-                                 " ELSE min(object_unique) - 9223372036854775807 - 1 END"
-                                 " FROM record WHERE tail_offset > 0)");
+  const int gone =
+      run_sql(f, 2,
+              "DELETE FROM chunk WHERE object_unique = (SELECT CASE WHEN min(object_unique) < 0"
+              " THEN min(object_unique) + 9223372036854775807 + 1"
+              " ELSE min(object_unique) - 9223372036854775807 - 1 END"
+              " FROM record WHERE tail_offset > 0)");
   g_assert_cmpint(gone, >, 10);
   g_autofree char *before = query(f, 2, CHUNK_DUMP);
-  g_autofree char *name = query(f, 2, "SELECT name FROM record WHERE object_unique ="
-                                      " (SELECT min(object_unique) FROM record WHERE tail_offset > 0)");
+  g_autofree char *name = query(f, 2,
+                                "SELECT name FROM record WHERE object_unique ="
+                                " (SELECT min(object_unique) FROM record WHERE tail_offset > 0)");
   g_autofree char *sql = g_strdup_printf("DELETE FROM record WHERE name || ';' = '%s'", name);
   int records = 0;
   for (guint node = 1; node <= 5; node++)
@@ -408,7 +429,8 @@ static void test_unneeded_chunks(Fixture *f, gconstpointer data) {
 }
 
 static gboolean a_scrub_ran(Fixture *f, const QfsEngineStatus *status) {
-  return status->scrub_runs > 1 && status->scrub_last_verified && status->count.repaired_records > 0;
+  return status->scrub_runs > 1 && status->scrub_last_verified &&
+         status->count.repaired_records > 0;
 }
 
 static void test_schedule(Fixture *f, gconstpointer data) {
@@ -450,7 +472,8 @@ static void assert_rebuilt(Fixture *f, const char *before, gboolean is_aside) {
 }
 
 /* What happens to the file while the store runs; `old` is a copy made before the keys were put. */
-static void damage_file(Fixture *f, const char *how, const char *path, const char *old, gsize old_len) {
+static void damage_file(Fixture *f, const char *how, const char *path, const char *old,
+                        gsize old_len) {
   g_autofree char *other = replica_path(f, "other");
   if (strcmp(how, "deleted") == 0) {
     g_assert_cmpint(g_unlink(path), ==, 0);
@@ -532,10 +555,11 @@ int main(int argc, char **argv) {
   ADD("scrub-mends-all", test_scrub);
   ADD("repair-compares-only", test_repair);
   ADD("chunks-are-mended-row-by-row", test_chunks);
-  g_test_add("/cluster/mend/missing-chunks-are-found-by-scrub", Fixture, GUINT_TO_POINTER(QFS_SCRUB_VERIFY),
+  g_test_add("/cluster/mend/missing-chunks-are-found-by-scrub", Fixture,
+             GUINT_TO_POINTER(QFS_SCRUB_VERIFY), set_up_without_faults, test_missing_chunks,
+             tear_down);
+  g_test_add("/cluster/mend/missing-chunks-are-found-by-repair", Fixture, GUINT_TO_POINTER(0),
              set_up_without_faults, test_missing_chunks, tear_down);
-  g_test_add("/cluster/mend/missing-chunks-are-found-by-repair", Fixture, GUINT_TO_POINTER(0), set_up_without_faults,
-             test_missing_chunks, tear_down);
   ADD("missing-chunks-are-no-holes", test_holes);
   ADD("chunks-that-nobody-needs-do-not-spread", test_unneeded_chunks);
   ADD("resurrected-row-does-not-spread", test_resurrected);
@@ -548,6 +572,7 @@ int main(int argc, char **argv) {
     g_test_add(running, Fixture, ways[i], set_up_without_faults, test_file, tear_down);
     g_test_add(closed, Fixture, ways[i], set_up_without_faults, test_file_at_start, tear_down);
   }
-  g_test_add("/cluster/mend/foreign-file-is-set-aside", Fixture, NULL, set_up, test_foreign, tear_down);
+  g_test_add("/cluster/mend/foreign-file-is-set-aside", Fixture, NULL, set_up, test_foreign,
+             tear_down);
   return g_test_run();
 }

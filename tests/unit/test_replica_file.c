@@ -55,7 +55,8 @@ static void absent_is_told(Fixture *fixture, gconstpointer data) {
 
 /* SQLite opens no file with so long a name: that is told, and nothing else happens. */
 static void long_path_is_told(Fixture *fixture, gconstpointer data) {
-  g_autofree char *name = g_strnfill(250, 'x'), *dir = g_build_filename(fixture->dir, name, name, NULL);
+  g_autofree char *name = g_strnfill(250, 'x'),
+                  *dir = g_build_filename(fixture->dir, name, name, NULL);
   g_autoptr(GError) error = NULL;
   g_assert_null(qfs_sqlite_replica_open(dir, 3, TRUE, FALSE, &error));
   g_assert_nonnull(strstr(error->message, "this path is too long"));
@@ -84,7 +85,8 @@ static void second_writer_is_refused(Fixture *fixture, gconstpointer data) {
 
   g_assert_null(qfs_sqlite_replica_open(fixture->dir, 3, TRUE, FALSE, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
-  g_autofree char *own = g_strdup_printf("is in use by another process (process %ld)", (long)getpid());
+  g_autofree char *own =
+      g_strdup_printf("is in use by another process (process %ld)", (long)getpid());
   g_assert_true(g_str_has_suffix(error->message, own));
   put_text(fixture->replica, "k", 1, 1, "x"); /* the first is not disturbed */
   fixture_close(fixture);
@@ -96,7 +98,8 @@ static void second_writer_is_refused(Fixture *fixture, gconstpointer data) {
 static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   raw_sql(fixture, "PRAGMA user_version = 11");
-  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 11, and this program knows 12");
+  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT,
+                 "has schema version 11, and this program knows 12");
   raw_sql(fixture, "PRAGMA user_version = 13");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 13");
   g_autofree char *version = raw_text(fixture, "PRAGMA user_version");
@@ -158,7 +161,8 @@ static void assert_record_damage(Fixture *fixture, const char *sql, gboolean is_
   g_assert_true(found == (QfsRecord *)0x1);
   ASSERT_BAD_ROW(reader->ops->record_scan(reader, 0, NULL, 9, out, &more, &error), "d/k");
   if (!is_in_tail)
-    ASSERT_BAD_ROW(reader->ops->record_list(reader, "d", NULL, 9, FALSE, out, &more, &error), "d/k");
+    ASSERT_BAD_ROW(reader->ops->record_list(reader, "d", NULL, 9, FALSE, out, &more, &error),
+                   "d/k");
   g_assert_cmpuint(out->len, ==, 1);
 
   /* Neither a new version nor a retry is judged by a rotten one ... */
@@ -217,8 +221,7 @@ static void damaged_timestamp_is_found(Fixture *fixture, gconstpointer data) {
   fixture_open(fixture);
   replica = fixture->replica;
   begin(replica);
-  ASSERT_BAD_ROW(replica->ops->record_apply(replica, newer, FALSE, &result, &error),
-                 "\"k\"");
+  ASSERT_BAD_ROW(replica->ops->record_apply(replica, newer, FALSE, &result, &error), "\"k\"");
   replica->ops->rollback(replica);
 }
 
@@ -228,7 +231,8 @@ static guint64 print_of(QfsReplica *replica, const char *key) {
   return print;
 }
 
-static gboolean repair(QfsReplica *replica, const char *key, guint64 print, const QfsRecord *record) {
+static gboolean repair(QfsReplica *replica, const char *key, guint64 print,
+                       const QfsRecord *record) {
   gboolean done = 7;
   begin(replica);
   g_assert_true(replica->ops->record_repair(replica, key, print, record, &done, NULL));

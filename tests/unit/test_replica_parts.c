@@ -214,12 +214,14 @@ static void assert_meta(QfsReplica *replica, const QfsNodeMeta *expected) {
   g_assert_cmpmem(a->generation, sizeof a->generation, b->generation, sizeof b->generation);
   g_assert_cmpuint(a->n_unsettled, ==, b->n_unsettled);
   for (guint i = 0; i < b->n_unsettled; i++)
-    g_assert_cmpmem(&a->unsettled[i], sizeof a->unsettled[i], &b->unsettled[i], sizeof b->unsettled[i]);
+    g_assert_cmpmem(&a->unsettled[i], sizeof a->unsettled[i], &b->unsettled[i],
+                    sizeof b->unsettled[i]);
   g_assert_cmpuint(a->former_nodes, ==, b->former_nodes);
   g_assert_cmpuint(a->no_strays_up_to, ==, b->no_strays_up_to);
   g_assert_cmpuint(a->void_below, ==, b->void_below);
   g_assert_cmpuint(a->n_partial_starts, ==, b->n_partial_starts);
-  g_assert_cmpmem(a->partial_starts, a->n_partial_starts * sizeof a->partial_starts[0], b->partial_starts, b->n_partial_starts * sizeof b->partial_starts[0]);
+  g_assert_cmpmem(a->partial_starts, a->n_partial_starts * sizeof a->partial_starts[0],
+                  b->partial_starts, b->n_partial_starts * sizeof b->partial_starts[0]);
   g_assert_cmpuint(found.wiped, ==, expected->wiped);
   g_assert_cmpuint(found.rested, ==, expected->rested);
   g_assert_cmpuint(found.woken, ==, expected->woken);
@@ -257,7 +259,8 @@ static void meta_round_trip(Fixture *fixture, gconstpointer data) {
     meta.view.unsettled[i] = (QfsViewSet){.nodes = ~(QfsNodeSet)i, .replicas = 1 + i};
   meta.view.n_partial_starts = QFS_PARTIAL_STARTS_MAX;
   for (guint i = 0; i < QFS_PARTIAL_STARTS_MAX; i++)
-    meta.view.partial_starts[i] = (QfsPartialStart){G_MAXUINT64 - i, i, (QfsNodeSet)1 << 63 | i, G_MAXUINT64};
+    meta.view.partial_starts[i] =
+        (QfsPartialStart){G_MAXUINT64 - i, i, (QfsNodeSet)1 << 63 | i, G_MAXUINT64};
   store_meta(replica, &meta);
   assert_meta(reader, &meta);
 

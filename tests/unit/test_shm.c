@@ -1,6 +1,6 @@
-/* test_shm.c - the index of a replica's log, which is shared memory: who else has the file open is safe, and the process
- * survives when somebody cuts it (storage/sqlite/shm_guard.h), which brings no deleted key back. And what readers recall by it:
- * storage/sqlite/read_cache.h. */
+/* test_shm.c - the index of a replica's log, which is shared memory: who else has the file open is
+ * safe, and the process survives when somebody cuts it (storage/sqlite/shm_guard.h), which brings
+ * no deleted key back. And what readers recall by it: storage/sqlite/read_cache.h. */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
@@ -27,10 +27,12 @@ static sqlite3 *open_as_others_do(Fixture *fixture) {
 /* The two values, of one snapshot. */
 static void read_pair(sqlite3 *db, int *a, int *b) {
   sqlite3_stmt *statement = NULL;
-  g_assert_cmpint(sqlite3_prepare_v2(db,
-                                     "select cast(data as text) from record where dir = 'pair' or dir = 'pair/' order by name",
-                                     -1, &statement, NULL),
-                  ==, SQLITE_OK);
+  g_assert_cmpint(
+      sqlite3_prepare_v2(
+          db,
+          "select cast(data as text) from record where dir = 'pair' or dir = 'pair/' order by name",
+          -1, &statement, NULL),
+      ==, SQLITE_OK);
   g_assert_cmpint(sqlite3_step(statement), ==, SQLITE_ROW);
   *a = sqlite3_column_int(statement, 0);
   g_assert_cmpint(sqlite3_step(statement), ==, SQLITE_ROW);
@@ -72,7 +74,9 @@ static void others_write_in_turn(Fixture *fixture, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   QfsApplyResult result;
   begin(fixture->replica);
-  g_assert_false(fixture->replica->ops->record_apply(fixture->replica, record, TRUE, &result, &error)); /* after a while */
+  /* after a while */
+  g_assert_false(
+      fixture->replica->ops->record_apply(fixture->replica, record, TRUE, &result, &error));
   fixture->replica->ops->rollback(fixture->replica);
   g_assert_cmpint(sqlite3_exec(db, "commit", NULL, NULL, NULL), ==, SQLITE_OK);
   put_number(fixture->replica, 1);
@@ -101,12 +105,14 @@ static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     qfs_replica_close(reader[i]);
   fixture_close(fixture);
-  g_assert_cmpint(g_stat(log, &st), ==, -1); /* moved, and gone, as SQLite does it at the last close */
+  /* moved, and gone, as SQLite does it at the last close */
+  g_assert_cmpint(g_stat(log, &st), ==, -1);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", text);
 }
 
-/* A reader hands out what it read before until somebody, whoever it is, commits (storage/sqlite/read_cache.h). */
+/* A reader hands out what it read before until somebody, whoever it is, commits
+ * (storage/sqlite/read_cache.h). */
 static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   put_number(fixture->replica, 1);
   settle(fixture->replica);
@@ -124,8 +130,8 @@ static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   assert_text(reader, "pair/1", "2");
 }
 
-/* The index is cut under the replica: neither the writer nor a reader is killed, the replica says that it can't go on, and what
- * was committed is there when it is opened anew. */
+/* The index is cut under the replica: neither the writer nor a reader is killed, the replica says
+ * that it can't go on, and what was committed is there when it is opened anew. */
 static void cut_index_is_survived(Fixture *fixture, gconstpointer data) {
   const gint64 left = GPOINTER_TO_INT(data);
   g_autofree char *index = g_build_filename(fixture->dir, "replica.db-shm", NULL);
@@ -162,7 +168,8 @@ static void put_or_delete(QfsReplica *replica, guint64 timestamp, QfsKind kind) 
   begin(replica);
   for (guint i = 0; i < DELETED_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("deleted/%u", i);
-    g_autoptr(QfsRecord) record = value_of(key, timestamp, timestamp, "a value that takes some room: there are several pages");
+    g_autoptr(QfsRecord) record = value_of(key, timestamp, timestamp,
+                                           "a value that takes some room: there are several pages");
     record->kind = kind;
     apply(replica, record, FALSE);
   }
@@ -177,15 +184,16 @@ static void put_and_delete(QfsReplica *replica) {
   put_or_delete(replica, 2, QFS_KIND_TOMBSTONE);
 }
 
-/* How many are answered as if they had not been deleted. As cluster/replicas/runtime/reader_pool.c reads: an answer counts if nobody objects
- * afterwards. */
+/* How many are answered as if they had not been deleted. As cluster/replicas/runtime/reader_pool.c
+ * reads: an answer counts if nobody objects afterwards. */
 static guint come_back(Fixture *fixture, QfsReplica *reader) {
   guint n = 0;
   for (guint i = 0; i < DELETED_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("deleted/%u", i);
     g_autoptr(QfsRecord) read = NULL;
     const gboolean is_read = reader->ops->record_get(reader, key, &read, NULL);
-    n += is_read && qfs_record_exists(read) && qfs_file_watch_glance(fixture->replica->ops->watch(fixture->replica)) == NULL;
+    n += is_read && qfs_record_exists(read) &&
+         qfs_file_watch_glance(fixture->replica->ops->watch(fixture->replica)) == NULL;
   }
   return n;
 }
@@ -214,7 +222,8 @@ static void cut_file_brings_nothing_back(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* A page of the index that can't be read any more, as on a disk that fails: its file is as long as ever. */
+/* A page of the index that can't be read any more, as on a disk that fails: its file is as long as
+ * ever. */
 static void lost_page_brings_nothing_back(Fixture *fixture, gconstpointer data) {
   g_autofree char *index = g_build_filename(fixture->dir, "replica.db-shm", NULL);
   GStatBuf st;
@@ -233,14 +242,19 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
   fault_vfs_reset();
-  g_test_add("/storage/shm/others-read", Fixture, NULL, fixture_set_up, others_read_what_is_there, fixture_tear_down);
-  g_test_add("/storage/shm/others-write", Fixture, NULL, fixture_set_up, others_write_in_turn, fixture_tear_down);
-  g_test_add("/storage/shm/log-moves", Fixture, NULL, fixture_set_up, readers_let_the_log_go, fixture_tear_down);
-  g_test_add("/storage/shm/cut", Fixture, NULL, fixture_set_up, cut_index_is_survived, fixture_tear_down);
-  g_test_add("/storage/shm/cut-file-brings-nothing-back", Fixture, NULL, fixture_set_up, cut_file_brings_nothing_back,
+  g_test_add("/storage/shm/others-read", Fixture, NULL, fixture_set_up, others_read_what_is_there,
              fixture_tear_down);
-  g_test_add("/storage/shm/lost-page-brings-nothing-back", Fixture, NULL, fixture_set_up, lost_page_brings_nothing_back,
+  g_test_add("/storage/shm/others-write", Fixture, NULL, fixture_set_up, others_write_in_turn,
              fixture_tear_down);
-  g_test_add("/storage/recall/until-a-commit", Fixture, NULL, fixture_set_up, recalled_until_a_commit, fixture_tear_down);
+  g_test_add("/storage/shm/log-moves", Fixture, NULL, fixture_set_up, readers_let_the_log_go,
+             fixture_tear_down);
+  g_test_add("/storage/shm/cut", Fixture, NULL, fixture_set_up, cut_index_is_survived,
+             fixture_tear_down);
+  g_test_add("/storage/shm/cut-file-brings-nothing-back", Fixture, NULL, fixture_set_up,
+             cut_file_brings_nothing_back, fixture_tear_down);
+  g_test_add("/storage/shm/lost-page-brings-nothing-back", Fixture, NULL, fixture_set_up,
+             lost_page_brings_nothing_back, fixture_tear_down);
+  g_test_add("/storage/recall/until-a-commit", Fixture, NULL, fixture_set_up,
+             recalled_until_a_commit, fixture_tear_down);
   return g_test_run();
 }

@@ -1,4 +1,5 @@
-/* test_spans.c - storage/record/spans.h, and how a record's spans decide which chunk rows are its own. */
+/* test_spans.c - storage/record/spans.h, and how a record's spans decide which chunk rows are its
+ * own. */
 #include "replica_fixture.h"
 
 #include "storage/record/spans.h"
@@ -78,8 +79,7 @@ static const QfsObjectId object = {3, 4};
 
 static char *text_of(Fixture *fixture, guint64 index, GBytes *spans, gboolean *out_newer) {
   g_autoptr(QfsChunk) chunk = NULL;
-  g_assert_true(
-      qfs_replica_chunk(fixture->replica, object, index, spans, &chunk, out_newer, NULL));
+  g_assert_true(qfs_replica_chunk(fixture->replica, object, index, spans, &chunk, out_newer, NULL));
   if (chunk == NULL)
     return g_strdup("-");
   return g_strndup(g_bytes_get_data(chunk->data, NULL), g_bytes_get_size(chunk->data));

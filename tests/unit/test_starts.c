@@ -1,5 +1,5 @@
-/* Goal: what a start decided about the batches and the files that it found still holds at the starts after it, whichever
- * nodes these meet. */
+/* Goal: what a start decided about the batches and the files that it found still holds at the
+ * starts after it, whichever nodes these meet. */
 #include "engine_fixture.h"
 
 #include "storage/replica.h"
@@ -66,7 +66,8 @@ static guint64 leave_intent(Fixture *f, guint node, const char *from, const char
   gone->seq = there->seq = id;
   g_ptr_array_add(records, gone);
   g_ptr_array_add(records, there);
-  g_assert_true(replica->ops->begin(replica, NULL) && replica->ops->intent_put(replica, id, records, NULL) &&
+  g_assert_true(replica->ops->begin(replica, NULL) &&
+                replica->ops->intent_put(replica, id, records, NULL) &&
                 replica->ops->commit(replica, TRUE, NULL));
   return id;
 }
@@ -81,8 +82,8 @@ static void assert_moved(Fixture *f, gboolean moved) {
 }
 
 static void test_void_intent(Fixture *f, gconstpointer data) {
-  /* Only node 3 has the intent, and a start does without it. Nothing is written. The next one meets node 3, but not
-   * one of the two that went on: what clients have seen since stays so. */
+  /* Only node 3 has the intent, and a start does without it. Nothing is written. The next one meets
+   * node 3, but not one of the two that went on: what clients have seen since stays so. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
   wait_settled(f, 3);
   close_engine(f);
@@ -102,7 +103,8 @@ static void test_void_intent(Fixture *f, gconstpointer data) {
 }
 
 static void test_void_record(Fixture *f, gconstpointer data) {
-  /* The same of a version that only node 3 has: as part of a batch it may have been undone in part by the next start. */
+  /* The same of a version that only node 3 has: as part of a batch it may have been undone in part
+   * by the next start. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
   wait_settled(f, 3);
   close_engine(f);
@@ -150,8 +152,8 @@ static void test_intent_of_all(Fixture *f, gconstpointer data) {
 }
 
 static void test_generation(Fixture *f, gconstpointer data) {
-  /* A replica that was opened once more shows less in a copy from before than what a majority remembers, from the
-   * first view on, though nothing was written. */
+  /* A replica that was opened once more shows less in a copy from before than what a majority
+   * remembers, from the first view on, though nothing was written. */
   wait_settled(f, 3);
   qfs_engine_close(g_steal_pointer(&f->engine), 0);
   const QfsNodeMeta before = meta_of(f, 3);
@@ -167,9 +169,13 @@ static void test_generation(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
-  g_test_add("/cluster/starts/intent-that-a-start-did-without", Fixture, NULL, set_up_three, test_void_intent, tear_down);
-  g_test_add("/cluster/starts/version-that-a-start-did-without", Fixture, NULL, set_up_three, test_void_record, tear_down);
-  g_test_add("/cluster/starts/intent-that-a-start-found", Fixture, NULL, set_up_three, test_intent_of_all, tear_down);
-  g_test_add("/cluster/starts/copy-from-before-an-opening-shows-it", Fixture, NULL, set_up_three, test_generation, tear_down);
+  g_test_add("/cluster/starts/intent-that-a-start-did-without", Fixture, NULL, set_up_three,
+             test_void_intent, tear_down);
+  g_test_add("/cluster/starts/version-that-a-start-did-without", Fixture, NULL, set_up_three,
+             test_void_record, tear_down);
+  g_test_add("/cluster/starts/intent-that-a-start-found", Fixture, NULL, set_up_three,
+             test_intent_of_all, tear_down);
+  g_test_add("/cluster/starts/copy-from-before-an-opening-shows-it", Fixture, NULL, set_up_three,
+             test_generation, tear_down);
   return g_test_run();
 }

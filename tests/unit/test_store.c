@@ -159,15 +159,16 @@ static void test_not_a_directory(Fixture *f, gconstpointer data) {
 }
 
 static void test_other_size(Fixture *f, gconstpointer data) {
-  /* Another N and K are taken while a majority of the nodes is there, and remembered with all places until nothing is
-   * left above N; with less than a majority nothing changes. */
+  /* Another N and K are taken while a majority of the nodes is there, and remembered with all
+   * places until nothing is left above N; with less than a majority nothing changes. */
   g_autofree char *uuid = make_ready(f);
   g_autofree char *dir[2] = {node_dir(f, 1), node_dir(f, 2)};
   f->config.nodes = 5;
   f->config.replicas = 3;
   QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
   make_replica(dir[0], 1, &view);
-  assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "only while a majority of its nodes is there, and only 1 are");
+  assert_refused(f, QFS_ENGINE_ERROR_CONFIG,
+                 "only while a majority of its nodes is there, and only 1 are");
   make_replica(dir[1], 2, &view);
   QfsStore *store = open_ok(f);
   g_assert_true(qfs_store_is_resized(store));
@@ -216,8 +217,8 @@ static void assert_data(const char *dir) {
 }
 
 static void test_moved_node(Fixture *f, gconstpointer data) {
-  /* A node's new place: its replica that is there is used, else it is moved there; another node's or another
-   * store's is refused, and a failed open moves nothing. */
+  /* A node's new place: its replica that is there is used, else it is moved there; another node's
+   * or another store's is refused, and a failed open moves nothing. */
   g_autofree char *uuid = make_ready(f);
   QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
   g_strlcpy(view.store, uuid, sizeof view.store);
@@ -372,15 +373,18 @@ static char *lose_directory(Fixture *f, char *disks[3]) {
 }
 
 static void test_lost_directory(Fixture *f, gconstpointer data) {
-  /* Any one node leads to the others, and tells their number; a store that was made in place of the lost one has to go first. */
-  g_autofree char *first = g_build_filename(f->top, "disk1", NULL), *second = g_build_filename(f->top, "disk2", NULL);
+  /* Any one node leads to the others, and tells their number; a store that was made in place of the
+   * lost one has to go first. */
+  g_autofree char *first = g_build_filename(f->top, "disk1", NULL),
+                  *second = g_build_filename(f->top, "disk2", NULL);
   g_autofree char *third = g_build_filename(f->top, "disk3", NULL);
   char *disks[] = {first, second, third};
   g_autofree char *uuid = lose_directory(f, disks);
   g_autofree char *other = make_ready(f);
   g_assert_cmpstr(other, !=, uuid);
   name_node(f, 2, second);
-  g_autofree char *advice = g_strdup_printf("'mv %s %s.new', then mount as now", f->config.store, f->config.store);
+  g_autofree char *advice =
+      g_strdup_printf("'mv %s %s.new', then mount as now", f->config.store, f->config.store);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, advice);
   remove_store(f);
   guint nodes = 0, replicas = 0;
@@ -393,7 +397,8 @@ static void test_lost_directory(Fixture *f, gconstpointer data) {
   qfs_store_close(store);
 
   /* Also without the others: they may be on disks that are not mounted. */
-  g_autofree char *away = g_build_filename(f->top, "away", NULL), *gone = g_build_filename(f->top, "gone", NULL);
+  g_autofree char *away = g_build_filename(f->top, "away", NULL),
+                  *gone = g_build_filename(f->top, "gone", NULL);
   g_assert_cmpint(g_rename(first, away), ==, 0);
   g_assert_cmpint(g_rename(third, gone), ==, 0);
   store = open_ok(f);
@@ -403,8 +408,10 @@ static void test_lost_directory(Fixture *f, gconstpointer data) {
 }
 
 static void test_lost_directory_elsewhere(Fixture *f, gconstpointer data) {
-  /* In another directory it may be a copy: the other nodes are to be named, and the error does so. */
-  g_autofree char *first = g_build_filename(f->top, "disk1", NULL), *second = g_build_filename(f->top, "disk2", NULL);
+  /* In another directory it may be a copy: the other nodes are to be named, and the error does
+   * so. */
+  g_autofree char *first = g_build_filename(f->top, "disk1", NULL),
+                  *second = g_build_filename(f->top, "disk2", NULL);
   g_autofree char *third = g_build_filename(f->top, "disk3", NULL);
   char *disks[] = {first, second, third};
   g_autofree char *uuid = lose_directory(f, disks);
@@ -431,7 +438,8 @@ static gboolean wait_for_fault(const QfsStore *store, const char *part) {
 }
 
 static void test_kept(Fixture *f, gconstpointer data) {
-  /* While the store is in use its own files are written again, as soon as their directory is there, and keep others out. */
+  /* While the store is in use its own files are written again, as soon as their directory is there,
+   * and keep others out. */
   const GLogLevelFlags fatal = g_log_set_always_fatal(G_LOG_FATAL_MASK); /* it warns */
   QfsStore *store = open_ok(f);
   g_assert_true(qfs_store_ready(store, NULL));
@@ -479,9 +487,12 @@ static void become(Fixture *f, const char *dir) {
 }
 
 static void test_copied(Fixture *f, gconstpointer data) {
-  /* A copy uses no directory of the original's nodes, neither remembered nor behind a link, and takes no replica from there. */
-  g_autofree char *disk = g_build_filename(f->top, "disk", NULL), *copy = g_build_filename(f->top, "copy", NULL);
-  g_autofree char *replica = g_build_filename(disk, "replica.db", NULL), *link = g_build_filename(copy, "node-3", NULL);
+  /* A copy uses no directory of the original's nodes, neither remembered nor behind a link, and
+   * takes no replica from there. */
+  g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
+                  *copy = g_build_filename(f->top, "copy", NULL);
+  g_autofree char *replica = g_build_filename(disk, "replica.db", NULL),
+                  *link = g_build_filename(copy, "node-3", NULL);
   f->config.node_dirs[1] = g_strdup(disk);
   g_autofree char *uuid = make_ready(f);
   g_clear_pointer(&f->config.node_dirs[1], g_free);
@@ -491,8 +502,9 @@ static void test_copied(Fixture *f, gconstpointer data) {
   copy_conf(f, copy);
   g_autofree char *original = g_strdup(f->config.store);
   become(f, copy);
-  g_autofree char *told = g_strdup_printf("copied or moved from %s, and has nodes elsewhere: if it was moved, mount with -o node2=%s;",
-                                          original, disk);
+  g_autofree char *told = g_strdup_printf(
+      "copied or moved from %s, and has nodes elsewhere: if it was moved, mount with -o node2=%s;",
+      original, disk);
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, told);
   f->config.node_dirs[1] = g_build_filename(f->top, "disk-copy", NULL);
   g_assert_cmpint(symlink(disk, link), ==, 0);
@@ -512,8 +524,10 @@ static void test_copied(Fixture *f, gconstpointer data) {
 }
 
 static void test_copy_of_unfinished(Fixture *f, gconstpointer data) {
-  /* A copy that was made while the original was created removes nothing that the original has by now. */
-  g_autofree char *disk = g_build_filename(f->top, "disk", NULL), *copy = g_build_filename(f->top, "copy", NULL);
+  /* A copy that was made while the original was created removes nothing that the original has by
+   * now. */
+  g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
+                  *copy = g_build_filename(f->top, "copy", NULL);
   g_autofree char *replica = g_build_filename(disk, "replica.db", NULL);
   f->config.node_dirs[1] = g_strdup(disk);
   QfsStore *store = open_ok(f);
@@ -530,8 +544,10 @@ static void test_copy_of_unfinished(Fixture *f, gconstpointer data) {
 }
 
 static void test_moved_store(Fixture *f, gconstpointer data) {
-  /* A store that is moved by rename finds its nodes, below it and elsewhere; so does one whose store.conf notes no place. */
-  g_autofree char *disk = g_build_filename(f->top, "disk", NULL), *moved = g_build_filename(f->top, "moved", NULL);
+  /* A store that is moved by rename finds its nodes, below it and elsewhere; so does one whose
+   * store.conf notes no place. */
+  g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
+                  *moved = g_build_filename(f->top, "moved", NULL);
   g_autofree char *below = g_build_filename(moved, "below", NULL);
   f->config.node_dirs[0] = g_build_filename(f->config.store, "below", NULL);
   f->config.node_dirs[1] = g_strdup(disk);
@@ -544,7 +560,8 @@ static void test_moved_store(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(qfs_store_node_dir(store, 1), ==, below);
   g_assert_cmpstr(qfs_store_node_dir(store, 2), ==, disk);
   qfs_store_close(store);
-  g_autofree char *text = g_strdup_printf("[store]\nformat=1\nuuid=%s\nnodes=3\nreplicas=2\nnode2=%s\n", uuid, disk);
+  g_autofree char *text =
+      g_strdup_printf("[store]\nformat=1\nuuid=%s\nnodes=3\nreplicas=2\nnode2=%s\n", uuid, disk);
   set_conf(f, text);
   store = open_ok(f);
   g_assert_cmpstr(qfs_store_node_dir(store, 2), ==, disk);

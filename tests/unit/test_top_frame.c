@@ -1,4 +1,5 @@
-/* Goal: `quorumfs top` tells what happened between two readings of status.json, and what is under way. */
+/* Goal: `quorumfs top` tells what happened between two readings of status.json, and what is under
+ * way. */
 #include "fs/cli/top_frame.h"
 
 #include <string.h>
@@ -33,31 +34,41 @@ static void assert_shows(const char *text, const char *lines) {
 
 /* Since the mount 1000 puts took 5 ms; since the former reading 98 took 20 us, and two 3 ms. */
 static void test_operations(void) {
-  g_autofree char *text = frame("{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"
-                                " \"put\": {\"count\": 1000, \"times_us\": [[5000, 1000]]}}}",
-                                "{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"
-                                " \"put\": {\"count\": 1100, \"times_us\": [[20, 98], [3000, 2], [5000, 1000]]}}}",
-                                2, TOP_BY_NUMBER);
+  g_autofree char *text =
+      frame("{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"
+            " \"put\": {\"count\": 1000, \"times_us\": [[5000, 1000]]}}}",
+            "{\"operations\": {\"get\": {\"count\": 7, \"times_us\": [[9, 7]]},"
+            " \"put\": {\"count\": 1100, \"times_us\": [[20, 98], [3000, 2], [5000, 1000]]}}}",
+            2, TOP_BY_NUMBER);
   assert_shows(text, "\noperation a second median 99%\nget 0 - -\nput 50 20 us 3.0 ms\n");
 }
 
 static void test_repairs(void) {
-  g_autofree char *none = frame("{}", "{\"node\": [{\"node\": 1, \"state\": \"up\"}]}", 1, TOP_BY_NUMBER);
+  g_autofree char *none =
+      frame("{}", "{\"node\": [{\"node\": 1, \"state\": \"up\"}]}", 1, TOP_BY_NUMBER);
   assert_shows(none, "\nrepairs: none\n");
-  g_autofree char *text = frame("{}", "{\"node\": [{\"node\": 1, \"state\": \"rebuilding\", \"progress_percent\": 41, \"seconds_left\": 250}]}",
+  g_autofree char *text = frame("{}",
+                                "{\"node\": [{\"node\": 1, \"state\": \"rebuilding\", "
+                                "\"progress_percent\": 41, \"seconds_left\": 250}]}",
                                 1, TOP_BY_NUMBER);
   assert_shows(text, "\nrepairs: node 1 rebuilding 41% (about 4 minutes left)\n");
-  g_autofree char *moving = frame("{}", "{\"moving\": true, \"wanted_nodes\": 7, \"moving_percent\": 3, \"moving_waits_for\": \"node 2\"}",
+  g_autofree char *moving = frame("{}",
+                                  "{\"moving\": true, \"wanted_nodes\": 7, \"moving_percent\": 3, "
+                                  "\"moving_waits_for\": \"node 2\"}",
                                   1, TOP_BY_NUMBER);
   assert_shows(moving, "\nrepairs: moving to 7 nodes 3% (waits for node 2)\n");
-  g_autofree char *others = frame("{}", "{\"scrub_running\": true, \"scrub_progress_percent\": 9, \"gc_running\": true}", 1, TOP_BY_NUMBER);
+  g_autofree char *others =
+      frame("{}", "{\"scrub_running\": true, \"scrub_progress_percent\": 9, \"gc_running\": true}",
+            1, TOP_BY_NUMBER);
   assert_shows(others, "\nrepairs: comparing replicas 9%, collecting tombstones\n");
 }
 
 static void assert_order(TopSort sort, const char *first, const char *second) {
   static const char status[] = "{\"node\": ["
-                               "{\"node\": 1, \"state\": \"up\", \"in_sync\": true, \"lag\": 0, \"keys\": 5, \"bytes\": 1024},"
-                               "{\"node\": 2, \"state\": \"down\", \"in_sync\": false, \"behind\": 3, \"keys\": 4, \"bytes\": 2048}]}";
+                               "{\"node\": 1, \"state\": \"up\", \"in_sync\": true, \"lag\": 0, "
+                               "\"keys\": 5, \"bytes\": 1024},"
+                               "{\"node\": 2, \"state\": \"down\", \"in_sync\": false, \"behind\": "
+                               "3, \"keys\": 4, \"bytes\": 2048}]}";
   g_autofree char *text = frame("{}", status, 1, sort);
   const char *one = strstr(text, first), *other = strstr(text, second);
   g_assert_true(one != NULL && other != NULL && one < other);

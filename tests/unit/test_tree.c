@@ -1,5 +1,5 @@
-/* Goal: what one replica's rows look like as files (storage/replica_tree.h): exactly its live keys, in the order of names, whatever page
- * size; and values read as they were written. */
+/* Goal: what one replica's rows look like as files (storage/replica_tree.h): exactly its live keys,
+ * in the order of names, whatever page size; and values read as they were written. */
 #include "storage/replica_tree.h"
 
 #include "tests/unit/replica_fixture.h"
@@ -97,8 +97,8 @@ static void test_lookup(Fixture *fixture, gconstpointer data) {
 
 /* ---- values ---- */
 
-static void reads(QfsReplica *reader, const QfsRecord *record, guint64 offset, gsize length, QfsTreeBytes where,
-                  const char *bytes, gsize len) {
+static void reads(QfsReplica *reader, const QfsRecord *record, guint64 offset, gsize length,
+                  QfsTreeBytes where, const char *bytes, gsize len) {
   g_autoptr(GError) error = NULL;
   g_autoptr(GBytes) data = NULL;
   QfsTreeBytes got;
@@ -121,7 +121,8 @@ static QfsRecord *chunked(const char *key, const char *object_of, guint64 number
   return record;
 }
 
-static void store_chunk(Fixture *fixture, QfsObjectId object, guint64 index, guint64 version, const char *text) {
+static void store_chunk(Fixture *fixture, QfsObjectId object, guint64 index, guint64 version,
+                        const char *text) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsChunk) chunk = g_new0(QfsChunk, 1);
   *chunk = (QfsChunk){object, index, version, 1, g_bytes_new(text, strlen(text))};
@@ -155,7 +156,8 @@ static void test_values(Fixture *fixture, gconstpointer data) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-#define ADD(path, function) g_test_add(path, Fixture, NULL, fixture_set_up, function, fixture_tear_down)
+#define ADD(path, function)                                                                        \
+  g_test_add(path, Fixture, NULL, fixture_set_up, function, fixture_tear_down)
   ADD("/storage/tree/lists-live-keys", test_list);
   ADD("/storage/tree/finds-what-it-lists", test_lookup);
   ADD("/storage/tree/values-and-where-their-chunks-are", test_values);

@@ -1,4 +1,5 @@
-/* Goal: `status` begins with a true judgement of the store and with the gentlest remedy that helps. */
+/* Goal: `status` begins with a true judgement of the store and with the gentlest remedy that
+ * helps. */
 #include "fs/control/control_verdict.h"
 #include "fs/control/disks.h"
 
@@ -19,8 +20,10 @@ static QfsEngineStatus *healthy(void) {
   return status;
 }
 
-/* Takes `status` over; remedies are joined by '|', and this program's path in them is "quorumfs". */
-static void assert_verdict(QfsEngineStatus *status, ControlHealth health, const char *summary, const char *remedies) {
+/* Takes `status` over; remedies are joined by '|', and this program's path in them is
+ * "quorumfs". */
+static void assert_verdict(QfsEngineStatus *status, ControlHealth health, const char *summary,
+                           const char *remedies) {
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, "/mnt/my kv");
   qfs_engine_status_free(status);
   g_autofree char *joined = g_strjoinv("|", verdict->remedies);
@@ -35,7 +38,8 @@ static void assert_verdict(QfsEngineStatus *status, ControlHealth health, const 
 static void test_healthy(void) {
   assert_verdict(healthy(), CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
   QfsEngineStatus *one = healthy();
-  one->nodes = one->nodes_in_force = one->wanted_nodes = one->replicas = one->wanted_replicas = one->placed = 1;
+  one->nodes = one->nodes_in_force = one->wanted_nodes = one->replicas = one->wanted_replicas =
+      one->placed = 1;
   assert_verdict(one, CONTROL_HEALTHY, "the only node is up; no node may fail", "");
 }
 
@@ -62,20 +66,25 @@ static void test_disks(void) {
   assert_disks("12344", 3, "nodes 4 and 5 share one; any 1 of 4 may fail");
   assert_disks("12121", 3, "nodes 1, 3 and 5 share one, nodes 2 and 4 share one; none may fail");
   assert_disks("12341156", 3, "nodes 1, 5 and 6 share one; none may fail");
-  assert_disks("1122334", 4, "nodes 1 and 2 share one, nodes 3 and 4 share one, nodes 5 and 6 share one; any 1 of 4 may fail");
+  assert_disks("1122334", 4,
+               "nodes 1 and 2 share one, nodes 3 and 4 share one, nodes 5 and 6 share one; any 1 "
+               "of 4 may fail");
 }
 
 static void test_lost_files(void) {
   QfsEngineStatus *status = healthy();
   status->lost_files = 1;
   status->lost_names = g_strsplit("a b", "|", -1);
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; any 2 may fail; no good copy is left of data in 1 file",
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; any 2 may fail; no good copy is left of data in 1 file",
                  "restore from a backup, or delete: 'a b'");
   status = healthy();
   status->lost_files = 5;
   status->lost_names = g_strsplit("a|b/c|d", "|", -1);
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; any 2 may fail; no good copy is left of data in 5 files",
-                 "restore from a backup, or delete: a, b/c, d and 2 more, the lost_names of: quorumfs status --json '/mnt/my kv'");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; any 2 may fail; no good copy is left of data in 5 files",
+                 "restore from a backup, or delete: a, b/c, d and 2 more, the lost_names of: "
+                 "quorumfs status --json '/mnt/my kv'");
 }
 
 /* Where the disks of the others died, mkdir made their directories on the system's disk. */
@@ -90,9 +99,12 @@ static QfsEngineStatus *on_disks(const char *disks, const char *store_dir) {
 }
 
 static void test_shared_disk(void) {
-  assert_verdict(on_disks("11134", "/srv/kv"), CONTROL_DEGRADED, "all 5 nodes are up; nodes 1, 2 and 3 share a disk, which must not fail",
-                 "give node 3 a disk of its own: unmount, and mount with -o node3=DIR, where DIR is on that disk");
-  assert_verdict(on_disks("11334", "/srv/kv"), CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
+  assert_verdict(on_disks("11134", "/srv/kv"), CONTROL_DEGRADED,
+                 "all 5 nodes are up; nodes 1, 2 and 3 share a disk, which must not fail",
+                 "give node 3 a disk of its own: unmount, and mount with -o node3=DIR, where DIR "
+                 "is on that disk");
+  assert_verdict(on_disks("11334", "/srv/kv"), CONTROL_HEALTHY,
+                 "all 5 nodes are up; any 2 may fail", "");
   QfsEngineStatus *status = on_disks("11111", "/srv/kv");
   for (guint i = 0; i < 5; i++) { /* the default: nobody was promised more disks */
     g_free(status->node[i].dir);
@@ -107,14 +119,17 @@ static void test_given_up(void) {
   status->given_up = 0x7;
   status->given_up_ms = G_GINT64_CONSTANT(1766491200000); /* noon in UTC */
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; files may be missing or old since 2025-12-23, when nodes 1, 2 and 3 were given up",
-                 "restore what is missing from a backup; then this ends the message: echo seen > '/mnt/my kv'/.quorumfs/status");
+                 "all 5 nodes are up; any 2 may fail; files may be missing or old since "
+                 "2025-12-23, when nodes 1, 2 and 3 were given up",
+                 "restore what is missing from a backup; then this ends the message: echo seen > "
+                 "'/mnt/my kv'/.quorumfs/status");
 }
 
 static void test_down(void) {
   QfsEngineStatus *status = healthy();
   status->node[1].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; one more may fail", "quorumfs nodes '/mnt/my kv' 2 up");
+  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; one more may fail",
+                 "quorumfs nodes '/mnt/my kv' 2 up");
   status = healthy();
   status->node[1].state = QFS_NODE_STATE_DOWN;
   status->node[3].state = QFS_NODE_STATE_CRASHED;
@@ -135,7 +150,8 @@ static void test_left(void) {
 static void test_failed_disk(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason = g_strdup("/disk3/qfs/replica.db: commit: database or disk is full (SQLite 13)");
+  status->node[2].reason =
+      g_strdup("/disk3/qfs/replica.db: commit: database or disk is full (SQLite 13)");
   assert_verdict(status, CONTROL_DEGRADED, "node 3 failed: its disk is full; one more may fail",
                  "make room on the disk of /disk3/qfs; node 3 then returns by itself");
 }
@@ -149,11 +165,14 @@ static void assert_remedy(const char *reason, const char *summary, const char *r
 
 /* What is not the disk's fault is not to be mended there. */
 static void test_other_faults(void) {
-  assert_remedy("its directory holds the replica of node 2", "node 3 failed: its files belong to another node; one more may fail",
-                "put its own directory, or its disk, in the place of any node; node 3 then returns by itself");
-  assert_remedy("/disk3/qfs/replica.db: can't be opened (SQLite 14, Too many open files)",
-                "node 3 failed: the daemon gets no more files (ulimit -n); one more may fail",
-                "raise that limit, and mount again; or end what uses it up: node 3 then returns by itself");
+  assert_remedy("its directory holds the replica of node 2",
+                "node 3 failed: its files belong to another node; one more may fail",
+                "put its own directory, or its disk, in the place of any node; node 3 then returns "
+                "by itself");
+  assert_remedy(
+      "/disk3/qfs/replica.db: can't be opened (SQLite 14, Too many open files)",
+      "node 3 failed: the daemon gets no more files (ulimit -n); one more may fail",
+      "raise that limit, and mount again; or end what uses it up: node 3 then returns by itself");
 }
 
 /* Words in the name of a directory are no fault. */
@@ -162,33 +181,42 @@ static void test_names(void) {
   status->node[2].state = QFS_NODE_STATE_FAILED;
   g_free(status->node[2].dir);
   status->node[2].dir = g_strdup("/home/fuller/quota");
-  status->node[2].reason = g_strdup("/home/fuller/quota/replica.db: file is not a database (SQLite 26)");
-  assert_verdict(status, CONTROL_DEGRADED, "node 3 failed: its files are damaged; one more may fail", NULL);
+  status->node[2].reason =
+      g_strdup("/home/fuller/quota/replica.db: file is not a database (SQLite 26)");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 3 failed: its files are damaged; one more may fail", NULL);
   status = healthy();
   status->store_dir = g_strdup("/home/fuller/kv");
   status->store_fault = g_strdup("directory /home/fuller/kv is missing");
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; any 2 may fail; the store's directory is missing", NULL);
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; any 2 may fail; the store's directory is missing", NULL);
 }
 
 /* After a return to an earlier version nothing is lost, and nothing is to be given up. */
 static void test_newer(void) {
   QfsEngineStatus *status = healthy();
-  status->nodes = status->nodes_in_force = status->wanted_nodes = status->replicas = status->wanted_replicas = status->placed = 1;
+  status->nodes = status->nodes_in_force = status->wanted_nodes = status->replicas =
+      status->wanted_replicas = status->placed = 1;
   status->quorum = FALSE;
   status->node[0].state = QFS_NODE_STATE_FAILED;
-  status->node[0].reason = g_strdup("/disk1/qfs/replica.db: has schema version 12, and this program knows none above 11: use a newer quorumfs");
+  status->node[0].reason = g_strdup("/disk1/qfs/replica.db: has schema version 12, and this "
+                                    "program knows none above 11: use a newer quorumfs");
   status->waited_for = 1;
   status->waits_for = g_strdup("node 1");
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "node 1 failed: its files were written by a newer quorumfs; writes need 1 of 1 nodes",
-                 "unmount, and mount with the version of quorumfs that wrote them, or a later one");
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "node 1 failed: its files were written by a newer quorumfs; writes need 1 of 1 nodes",
+      "unmount, and mount with the version of quorumfs that wrote them, or a later one");
 }
 
 static void test_unmounted_disk(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason = g_strdup("directory /disk3 is missing");
-  assert_verdict(status, CONTROL_DEGRADED, "node 3 failed: its directory is missing; one more may fail",
-                 "mount the disk of /disk3/qfs, or make /disk3 if the disk is new; node 3 then returns by itself");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 3 failed: its directory is missing; one more may fail",
+                 "mount the disk of /disk3/qfs, or make /disk3 if the disk is new; node 3 then "
+                 "returns by itself");
 }
 
 /* All nodes are elsewhere, or some are below it: the directory is named once. */
@@ -196,8 +224,10 @@ static void test_lost_store(void) {
   QfsEngineStatus *status = healthy();
   status->store_dir = g_strdup("/srv/kv");
   status->store_fault = g_strdup("directory /srv/kv is missing");
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; any 2 may fail; the store's directory is missing",
-                 "mount the disk of /srv/kv, or make /srv/kv if the disk is new; its files are then written again");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; any 2 may fail; the store's directory is missing",
+                 "mount the disk of /srv/kv, or make /srv/kv if the disk is new; its files are "
+                 "then written again");
   status = healthy();
   status->store_dir = g_strdup("/srv/kv");
   status->store_fault = g_strdup("directory /srv/kv is missing");
@@ -206,13 +236,17 @@ static void test_lost_store(void) {
   g_free(status->node[4].dir);
   status->node[4].dir = g_strdup("/srv/kv/node-5");
   assert_verdict(status, CONTROL_DEGRADED,
-                 "node 5 failed: its directory is missing; one more may fail; the store's directory is missing",
-                 "mount the disk of /srv/kv, or make /srv/kv if the disk is new; its files are then written again");
+                 "node 5 failed: its directory is missing; one more may fail; the store's "
+                 "directory is missing",
+                 "mount the disk of /srv/kv, or make /srv/kv if the disk is new; its files are "
+                 "then written again");
   status = healthy();
   status->store_dir = g_strdup("/srv/kv");
-  status->store_fault = g_strdup("Failed to create file “/srv/kv/store.conf.X”: No space left on device");
+  status->store_fault =
+      g_strdup("Failed to create file “/srv/kv/store.conf.X”: No space left on device");
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; any 2 may fail; store.conf is gone, and cannot be written: its disk is full",
+                 "all 5 nodes are up; any 2 may fail; store.conf is gone, and cannot be written: "
+                 "its disk is full",
                  "make room on the disk of /srv/kv; its files are then written again");
 }
 
@@ -224,11 +258,12 @@ static void test_lost_majority(void) {
     status->node[i].state = QFS_NODE_STATE_CATCHING_UP;
   status->waited_for = 0x1c;
   status->waits_for = g_strdup("nodes 3 4 5");
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "it waits for what only nodes 3, 4 and 5 may have",
-                 "if you still have their files: unmount, put them back in place, and mount|"
-                 "only if the files of node 3 are lost for good: quorumfs nodes '/mnt/my kv' 3 evict|"
-                 "only if the files of node 4 are lost for good: quorumfs nodes '/mnt/my kv' 4 evict|"
-                 "only if the files of node 5 are lost for good: quorumfs nodes '/mnt/my kv' 5 evict");
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE, "it waits for what only nodes 3, 4 and 5 may have",
+      "if you still have their files: unmount, put them back in place, and mount|"
+      "only if the files of node 3 are lost for good: quorumfs nodes '/mnt/my kv' 3 evict|"
+      "only if the files of node 4 are lost for good: quorumfs nodes '/mnt/my kv' 4 evict|"
+      "only if the files of node 5 are lost for good: quorumfs nodes '/mnt/my kv' 5 evict");
 }
 
 static void test_all_full(void) {
@@ -240,7 +275,8 @@ static void test_all_full(void) {
   status = healthy();
   for (guint i = 0; i < 4; i++)
     status->node[i].is_nearly_full = TRUE;
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; the disks are nearly full, and long writes fail",
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; the disks are nearly full, and long writes fail",
                  "delete keys, or make room on the disks of the nodes");
   status = healthy();
   for (guint i = 0; i < 3; i++) /* the others can take each key */
@@ -248,7 +284,8 @@ static void test_all_full(void) {
   assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
 }
 
-/* The option size= is no matter of disks: a store that is all of it has room again when something is deleted. */
+/* The option size= is no matter of disks: a store that is all of it has room again when something
+ * is deleted. */
 static void test_size(void) {
   const char *remedy = "delete keys, or unmount, and mount with a size= of more than 4.0 MiB";
   QfsEngineStatus *status = healthy();
@@ -257,12 +294,15 @@ static void test_size(void) {
   assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
   status = healthy();
   status->size_max = status->value_bytes = 4 << 20;
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "the values take all of size=; deletes go on, and make room", remedy);
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "the values take all of size=; deletes go on, and make room", remedy);
   status = healthy();
   status->size_max = 4 << 20;
   status->value_bytes = 4100000;
   status->size_lacks = 100000;
-  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; the values take nearly all of size=, and long writes fail", remedy);
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; the values take nearly all of size=, and long writes fail",
+                 remedy);
 }
 
 /* Evicting is refused then. */
@@ -275,26 +315,31 @@ static void test_lost_all(void) {
   status->store_dir = g_strdup("/srv/my kv");
   assert_verdict(status, CONTROL_CANNOT_WRITE, "the files of all nodes are lost",
                  "if you still have their files: unmount, put them back in place, and mount|"
-                 "else begin anew, and restore your backup: quorumfs umount '/mnt/my kv' && mv '/srv/my kv' '/srv/my kv'.lost && "
+                 "else begin anew, and restore your backup: quorumfs umount '/mnt/my kv' && mv "
+                 "'/srv/my kv' '/srv/my kv'.lost && "
                  "quorumfs mount -c -o 'store=/srv/my kv' '/mnt/my kv'");
   status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 5; i++)
     status->node[i].state = QFS_NODE_STATE_DOWN; /* with all that they have */
   status->waited_for = 0x1f;
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes", NULL);
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes", NULL);
 }
 
 static void test_files_in_use(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason = g_strdup("/disk3/qfs is in use by another process (process 4711)");
-  assert_verdict(status, CONTROL_DEGRADED, "node 3 failed: another process uses its files; one more may fail",
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 3 failed: another process uses its files; one more may fail",
                  "process 4711 still uses /disk3/qfs; node 3 returns by itself when it has ended");
   status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
-  status->node[2].reason = g_strdup("/disk3/qfs is in use by process 4711, which was killed and ends when the disk answers");
-  assert_verdict(status, CONTROL_DEGRADED, "node 3 failed: its disk does not answer; one more may fail",
+  status->node[2].reason = g_strdup(
+      "/disk3/qfs is in use by process 4711, which was killed and ends when the disk answers");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 3 failed: its disk does not answer; one more may fail",
                  "process 4711 still uses /disk3/qfs; node 3 returns by itself when it has ended");
 }
 
@@ -308,27 +353,32 @@ static void test_returning_needs_nothing(void) {
 static void test_moving(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = 1;
-  assert_verdict(status, CONTROL_DEGRADED, "files are being copied to more nodes; no node may fail until then", "");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "files are being copied to more nodes; no node may fail until then", "");
   status = healthy();
   status->replicas = 2;
-  assert_verdict(status, CONTROL_DEGRADED, "files are being copied to more nodes; any one may fail until then", "");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "files are being copied to more nodes; any one may fail until then", "");
   status = healthy(); /* to fewer */
   status->wanted_nodes = 3;
   status->wanted_replicas = 2;
   assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
 }
 
-/* Two replicas of each key, and a node is away: until others have taken over, some keys have one. */
+/* Two replicas of each key, and a node is away: until others have taken over, some keys have
+ * one. */
 static void test_taking_over(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = status->wanted_replicas = 2;
   status->node[1].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; no other may fail", "quorumfs nodes '/mnt/my kv' 2 up");
+  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; no other may fail",
+                 "quorumfs nodes '/mnt/my kv' 2 up");
   status = healthy();
   status->replicas = status->wanted_replicas = 2;
   status->node[1].state = QFS_NODE_STATE_DOWN;
   status->placed = 0x1d;
-  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; one more may fail", "quorumfs nodes '/mnt/my kv' 2 up");
+  assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; one more may fail",
+                 "quorumfs nodes '/mnt/my kv' 2 up");
 }
 
 static void test_no_majority(void) {
@@ -336,8 +386,10 @@ static void test_no_majority(void) {
   status->quorum = FALSE;
   for (guint i = 0; i < 3; i++)
     status->node[i].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_CANNOT_WRITE, "nodes 1, 2 and 3 are down; writes need 3 of 5 nodes",
-                 "quorumfs nodes '/mnt/my kv' 1 up|quorumfs nodes '/mnt/my kv' 2 up|quorumfs nodes '/mnt/my kv' 3 up");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "nodes 1, 2 and 3 are down; writes need 3 of 5 nodes",
+                 "quorumfs nodes '/mnt/my kv' 1 up|quorumfs nodes '/mnt/my kv' 2 up|quorumfs nodes "
+                 "'/mnt/my kv' 3 up");
 }
 
 /* The costly remedy is last, and names the node that is waited for. */
@@ -347,20 +399,26 @@ static void test_waits(void) {
   status->node[3].state = QFS_NODE_STATE_FAILED;
   status->waited_for = (QfsNodeSet)1 << 3;
   status->waits_for = g_strdup("node 4");
-  assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "some files cannot be read or written until node 4 returns with its files; "
-                 "node 4 failed: its storage failed (the log tells how), node 1 is down",
-                 "quorumfs nodes '/mnt/my kv' 1 up|"
-                 "check the disk of /disk4/qfs: is it mounted and writable? node 4 then returns by itself|"
-                 "only if the files of node 4 are lost for good: quorumfs nodes '/mnt/my kv' 4 evict");
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "some files cannot be read or written until node 4 returns with its files; "
+      "node 4 failed: its storage failed (the log tells how), node 1 is down",
+      "quorumfs nodes '/mnt/my kv' 1 up|"
+      "check the disk of /disk4/qfs: is it mounted and writable? node 4 then returns by itself|"
+      "only if the files of node 4 are lost for good: quorumfs nodes '/mnt/my kv' 4 evict");
 }
 
 static void test_time_left(void) {
   static const struct {
     gint64 seconds;
     const char *words;
-  } table[] = {{-1, NULL}, {0, "some seconds left"}, {9, "some seconds left"}, {44, "about 40 seconds left"},
-               {119, "about 120 seconds left"}, {150, "about 3 minutes left"}, {9000, "about 3 hours left"},
+  } table[] = {{-1, NULL},
+               {0, "some seconds left"},
+               {9, "some seconds left"},
+               {44, "about 40 seconds left"},
+               {119, "about 120 seconds left"},
+               {150, "about 3 minutes left"},
+               {9000, "about 3 hours left"},
                {48 * 3600, "about 2 days left"}};
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++) {
     g_autofree char *words = control_time_left(table[i].seconds);

@@ -1,11 +1,13 @@
-/* What a replica keeps in front of SQLite: never seen late, never lost by the death of the process, never brought back. */
+/* What a replica keeps in front of SQLite: never seen late, never lost by the death of the process,
+ * never brought back. */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-#include <sys/stat.h>
 #include "storage/sqlite/quarantine.h"
+#include <sys/stat.h>
 
-#define ROWS_IN_TABLES "select group_concat(dir || '/' || name || '=' || cast(data as text), ' ') from record"
+#define ROWS_IN_TABLES                                                                             \
+  "select group_concat(dir || '/' || name || '=' || cast(data as text), ' ') from record"
 
 /* What the tables have, without moving anything there. */
 static char *in_tables(Fixture *fixture) {
@@ -69,10 +71,13 @@ static char *listing(QfsReplica *replica, const char *dir, guint limit, gboolean
     g_assert_true(rows->len > 0 || !more);
     for (guint i = 0; i < rows->len; i++) {
       const QfsRecord *record = rows->pdata[i];
-      g_string_append_printf(text, "%s@%" G_GUINT64_FORMAT ":%d:%.*s ", record->key, record->timestamp, (int)record->kind,
-                             (int)g_bytes_get_size(record->tail), (const char *)g_bytes_get_data(record->tail, NULL));
+      g_string_append_printf(text, "%s@%" G_GUINT64_FORMAT ":%d:%.*s ", record->key,
+                             record->timestamp, (int)record->kind,
+                             (int)g_bytes_get_size(record->tail),
+                             (const char *)g_bytes_get_data(record->tail, NULL));
       g_free(after);
-      after = g_strdup(strrchr(record->key, '/') != NULL ? strrchr(record->key, '/') + 1 : record->key);
+      after =
+          g_strdup(strrchr(record->key, '/') != NULL ? strrchr(record->key, '/') + 1 : record->key);
     }
   }
   return g_string_free(text, FALSE);
@@ -92,7 +97,8 @@ static char *directories(QfsReplica *replica) {
     g_assert_true(replica->ops->numbered(replica, number, rows, NULL));
     g_ptr_array_sort(rows, by_key);
     for (guint i = 0; i < rows->len; i++)
-      g_string_append_printf(text, "%" G_GUINT64_FORMAT ":%s ", number, ((const QfsRecord *)rows->pdata[i])->key);
+      g_string_append_printf(text, "%" G_GUINT64_FORMAT ":%s ", number,
+                             ((const QfsRecord *)rows->pdata[i])->key);
   }
   return g_string_free(text, FALSE);
 }
@@ -247,8 +253,16 @@ static void intents_wait_too(Fixture *fixture, gconstpointer data) {
 static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) record = value_of("d/e/k\377", G_MAXUINT64 - 5, 77, "tail");
   record->kind = QFS_KIND_SPECIAL;
-  record->attr = (QfsAttr){.mode = 020644, .uid = 1, .gid = 2, .nlink = 3, .rdev = 4, .size = 5,
-                           .atime_ns = -6, .mtime_ns = 7, .ctime_ns = -8, .btime_ns = G_MAXINT64};
+  record->attr = (QfsAttr){.mode = 020644,
+                           .uid = 1,
+                           .gid = 2,
+                           .nlink = 3,
+                           .rdev = 4,
+                           .size = 5,
+                           .atime_ns = -6,
+                           .mtime_ns = 7,
+                           .ctime_ns = -8,
+                           .btime_ns = G_MAXINT64};
   record->object = (QfsObjectId){G_MAXUINT64, 9};
   record->tail_offset = 65536;
   record->digest = G_MAXUINT64 - 1;
@@ -268,13 +282,15 @@ static void record_comes_back_whole(Fixture *fixture, gconstpointer data) {
     g_assert_cmpint(qfs_record_compare(found, record), ==, 0);
     g_assert_cmpuint(found->seq, ==, 77);
     g_assert_cmpmem(&found->attr, sizeof found->attr, &record->attr, sizeof record->attr);
-    g_assert_true(g_bytes_equal(found->spans, record->spans) && g_bytes_equal(found->xattrs, record->xattrs));
+    g_assert_true(g_bytes_equal(found->spans, record->spans) &&
+                  g_bytes_equal(found->xattrs, record->xattrs));
   }
   g_clear_pointer(&reader, qfs_replica_close);
   end_left(&left);
 }
 
-/* Whatever is left of the log, it is a beginning of what was committed; readers and the next writer agree on it. */
+/* Whatever is left of the log, it is a beginning of what was committed; readers and the next writer
+ * agree on it. */
 static void death_leaves_a_beginning(Fixture *fixture, gconstpointer data) {
   for (guint i = 1; i <= 4; i++) {
     g_autofree char *text = g_strdup_printf("%u", i);
@@ -358,7 +374,8 @@ static void deleted_log_comes_back(Fixture *fixture, gconstpointer data) {
   assert_after_death(fixture, "k", "z");
 }
 
-/* What can't be written to the log goes to the tables; what can't be written at all fails, and is in neither. */
+/* What can't be written to the log goes to the tables; what can't be written at all fails, and is
+ * in neither. */
 static void log_that_fails(Fixture *fixture, gconstpointer data) {
   g_autofree char *redo = g_build_filename(fixture->dir, "replica.db-redo", NULL);
   g_assert_cmpint(g_mkdir(redo, 0700), ==, 0);
@@ -383,7 +400,8 @@ static void log_that_fails(Fixture *fixture, gconstpointer data) {
   assert_after_death(fixture, "k", "later");
 }
 
-/* A transaction of SQLite that failed may be there after a death. What is committed next is there in any case. */
+/* A transaction of SQLite that failed may be there after a death. What is committed next is there
+ * in any case. */
 static void failed_commit_in_doubt(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   fault.lies = TRUE;
@@ -398,7 +416,8 @@ static void failed_commit_in_doubt(Fixture *fixture, gconstpointer data) {
   assert_after_death(fixture, "k", "y");
 }
 
-/* With a full disk what a dead process left is there to be read, and goes to the tables when there is room. */
+/* With a full disk what a dead process left is there to be read, and goes to the tables when there
+ * is room. */
 static void full_disk_at_start(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "x");
   Fixture left = after_death(fixture, -1);
@@ -448,7 +467,8 @@ static void flip(const Fixture *fixture, gsize at) {
   g_assert_true(g_file_set_contents(path, bytes, (gssize)len, NULL));
 }
 
-/* Entries behind a damaged one are void for good, also when the very entry that was damaged is written again. */
+/* Entries behind a damaged one are void for good, also when the very entry that was damaged is
+ * written again. */
 static void damaged_log_stays_void(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 5, 5, "damaged");
   put_text(fixture->replica, "x", 6, 6, "behind it");
@@ -496,7 +516,8 @@ static void long_rest_is_ignored(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* On a full disk the tables' log is moved although what is in front does not fit there: that makes room for it. */
+/* On a full disk the tables' log is moved although what is in front does not fit there: that makes
+ * room for it. */
 static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   g_autofree char *long_text = g_strnfill(80000, 'y');
   put_text(fixture->replica, "long", 2, 2, long_text);
@@ -510,7 +531,8 @@ static void makes_room_on_a_full_disk(Fixture *fixture, gconstpointer data) {
   g_assert_no_error(error);
   g_assert_cmpint(fault.space, >, 0);
   fault_vfs_reset();
-  g_autofree char *k = raw_text(&(Fixture){.dir = fixture->dir}, "select cast(data as text) from record where name = 'k'");
+  g_autofree char *k = raw_text(&(Fixture){.dir = fixture->dir},
+                                "select cast(data as text) from record where name = 'k'");
   g_assert_cmpstr(k, ==, "x");
 }
 
@@ -537,7 +559,8 @@ static void long_transactions_do_not_wait(Fixture *fixture, gconstpointer data) 
     apply(fixture->replica, record, FALSE);
   }
   commit(fixture->replica);
-  g_autofree char *count = raw_text(&(Fixture){.dir = fixture->dir}, "select count(*) from record where dir = 'many'");
+  g_autofree char *count =
+      raw_text(&(Fixture){.dir = fixture->dir}, "select count(*) from record where dir = 'many'");
   g_assert_cmpstr(count, ==, "1000");
 }
 
@@ -561,18 +584,21 @@ static void is_bounded(Fixture *fixture, gconstpointer data) {
   for (guint i = 501; i <= 570; i++)
     put_text(fixture->replica, "k", i, i, text);
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
-  g_autofree char *value = raw_text(&(Fixture){.dir = fixture->dir}, "select timestamp from record where name = 'k'");
+  g_autofree char *value =
+      raw_text(&(Fixture){.dir = fixture->dir}, "select timestamp from record where name = 'k'");
   g_assert_cmpstr(value, ==, "570");
 }
 
-static void put_as(Fixture *fixture, const char *key, guint64 timestamp, const char *text, gboolean durable) {
+static void put_as(Fixture *fixture, const char *key, guint64 timestamp, const char *text,
+                   gboolean durable) {
   g_autoptr(QfsRecord) record = value_of(key, timestamp, timestamp, text);
   begin(fixture->replica);
   apply(fixture->replica, record, FALSE);
   g_assert_true(fixture->replica->ops->commit(fixture->replica, durable, NULL));
 }
 
-/* What is durable waits in front, too, for one sync; the tables must have been synced once for it. */
+/* What is durable waits in front, too, for one sync; the tables must have been synced once for
+ * it. */
 static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
   put_as(fixture, "first", 2, "2", TRUE);
   assert_in_tables(fixture, "/first=2");
@@ -601,7 +627,8 @@ static void durable_waits_in_front(Fixture *fixture, gconstpointer data) {
   assert_in_tables(fixture, "/first=2 /k=13");
 }
 
-/* A sync need not tell the disk of a new length, but for one in many; and what lies ahead is no entry. */
+/* A sync need not tell the disk of a new length, but for one in many; and what lies ahead is no
+ * entry. */
 static void log_grows_ahead(Fixture *fixture, gconstpointer data) {
   put_as(fixture, "first", 2, "2", TRUE); /* the tables are synced */
   guint grown = 0;
@@ -620,19 +647,22 @@ static void log_grows_ahead(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
-/* Files as a loss of power may leave them: of each in `stale` what it was when it was synced, of others all. */
+/* Files as a loss of power may leave them: of each in `stale` what it was when it was synced, of
+ * others all. */
 static Fixture after_power_cut(const Fixture *fixture, const char *synced_dir, guint stale) {
   static const char *const names[] = {"replica.db", "replica.db-wal", "replica.db-redo"};
   Fixture left = {.dir = g_dir_make_tmp("qfs-cut-XXXXXX", NULL)};
   for (guint i = 0; i < G_N_ELEMENTS(names); i++) {
-    g_autofree char *command = g_strdup_printf("cp '%s/%s' '%s' 2>/dev/null",
-                                               (stale >> i & 1) != 0 ? synced_dir : fixture->dir, names[i], left.dir);
+    g_autofree char *command =
+        g_strdup_printf("cp '%s/%s' '%s' 2>/dev/null",
+                        (stale >> i & 1) != 0 ? synced_dir : fixture->dir, names[i], left.dir);
     g_assert_cmpint(system(command), !=, -1); /* some are not there */
   }
   return left;
 }
 
-/* What came to the log after a transaction of SQLite does not outlive it, though it is another file. */
+/* What came to the log after a transaction of SQLite does not outlive it, though it is another
+ * file. */
 static void log_counts_for_its_tables_only(Fixture *fixture, gconstpointer data) {
   g_autofree char *synced_dir = g_dir_make_tmp("qfs-synced-XXXXXX", NULL);
   g_autofree char *long_text = g_strnfill(80000, 'y');
@@ -652,7 +682,8 @@ static void log_counts_for_its_tables_only(Fixture *fixture, gconstpointer data)
 
 #define CUT_KEYS 5
 
-/* What is there is what the puts up to some one from `least` to `most` made: put i was of key i % CUT_KEYS. */
+/* What is there is what the puts up to some one from `least` to `most` made: put i was of key i %
+ * CUT_KEYS. */
 static void assert_is_a_beginning(Fixture *left, guint least, guint most) {
   guint64 found[CUT_KEYS], last = 0;
   for (guint i = 0; i < CUT_KEYS; i++) {
@@ -689,7 +720,8 @@ static void live_again(Fixture *fixture) {
   fixture_open(fixture);
 }
 
-/* Whatever of what was not synced a loss of power takes, in whichever file: a beginning is left, with all that was durable. */
+/* Whatever of what was not synced a loss of power takes, in whichever file: a beginning is left,
+ * with all that was durable. */
 static void power_cut_takes_no_promise(Fixture *fixture, gconstpointer data) {
   enum { PUTS = 500, STEPS = 14 };
   g_autofree char *synced_dir = g_dir_make_tmp("qfs-synced-XXXXXX", NULL);
@@ -731,8 +763,9 @@ static void makes_no_difference(Fixture *fixture, gconstpointer data) {
       g_autofree char *key = qfs_key_join(dirs[g_rand_int_range(dice, 0, 5)], name);
       const guint64 timestamp = (guint64)g_rand_int_range(dice, 1, 60);
       g_autofree char *text = g_strdup_printf("%" G_GUINT64_FORMAT, timestamp);
-      g_autoptr(QfsRecord) record = g_rand_int_range(dice, 0, 3) == 0 ? qfs_record_new_tombstone(key, timestamp)
-                                                                      : value_of(key, timestamp, round * 20 + i, text);
+      g_autoptr(QfsRecord) record = g_rand_int_range(dice, 0, 3) == 0
+                                        ? qfs_record_new_tombstone(key, timestamp)
+                                        : value_of(key, timestamp, round * 20 + i, text);
       if (record->kind == QFS_KIND_VALUE) {
         record->number = (guint64)g_rand_int_range(dice, 1, NUMBERS_MAX + 1);
       }
@@ -765,7 +798,8 @@ static void makes_no_difference(Fixture *fixture, gconstpointer data) {
   }
 }
 
-/* Readers of other threads never miss what was committed, while it moves from one place to the other. */
+/* Readers of other threads never miss what was committed, while it moves from one place to the
+ * other. */
 typedef struct {
   QfsReplica *reader;
   gint committed, quit; /* atomic */
@@ -780,7 +814,8 @@ static gpointer watch(gpointer data) {
     g_autoptr(GPtrArray) rows = new_records();
     gboolean more;
     const guint64 listed_least = (guint64)g_atomic_int_get(&watcher->committed);
-    g_assert_true(watcher->reader->ops->record_list(watcher->reader, "", NULL, 10, FALSE, rows, &more, NULL));
+    g_assert_true(
+        watcher->reader->ops->record_list(watcher->reader, "", NULL, 10, FALSE, rows, &more, NULL));
     g_assert_cmpuint(rows->len, ==, 2);
     g_assert_cmpuint(((QfsRecord *)rows->pdata[1])->timestamp, >=, listed_least);
   }
@@ -805,7 +840,8 @@ static void nobody_misses_it(Fixture *fixture, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
-#define FRONT(path, function) g_test_add("/storage/front/" path, Fixture, NULL, set_up, function, tear_down)
+#define FRONT(path, function)                                                                      \
+  g_test_add("/storage/front/" path, Fixture, NULL, set_up, function, tear_down)
   FRONT("is-seen-at-once", is_seen_at_once);
   FRONT("obeys-the-rule", obeys_the_rule);
   FRONT("higher-seq-is-kept", higher_seq_is_kept);

@@ -1,4 +1,5 @@
-/* test_xattrs.c - the list of extended attributes as bytes, and what access lists and modes make of each other. */
+/* test_xattrs.c - the list of extended attributes as bytes, and what access lists and modes make of
+ * each other. */
 #include "fs/util/acl.h"
 #include "fs/util/xattrs.h"
 
@@ -8,7 +9,9 @@
 
 static void set(GBytes **list, const char *name, const char *value) {
   GBytes *next = NULL;
-  g_assert_cmpint(qfs_xattrs_change(*list, name, value, value != NULL ? strlen(value) : 0, QFS_XATTR_SET, &next), ==, 0);
+  g_assert_cmpint(qfs_xattrs_change(*list, name, value, value != NULL ? strlen(value) : 0,
+                                    QFS_XATTR_SET, &next),
+                  ==, 0);
   g_clear_pointer(list, g_bytes_unref);
   *list = next;
 }
@@ -51,8 +54,11 @@ static void test_errors(void) {
   g_assert_cmpint(qfs_xattrs_change(list, "user.b", NULL, 0, QFS_XATTR_SET, &none), ==, ENODATA);
   g_autofree guint8 *big = g_malloc0(QFS_XATTR_VALUE_MAX);
   GBytes *one = NULL;
-  g_assert_cmpint(qfs_xattrs_change(list, "user.big", big, QFS_XATTR_VALUE_MAX, QFS_XATTR_SET, &one), ==, 0);
-  g_assert_cmpint(qfs_xattrs_change(one, "user.big2", big, QFS_XATTR_VALUE_MAX, QFS_XATTR_SET, &none), ==, ENOSPC);
+  g_assert_cmpint(
+      qfs_xattrs_change(list, "user.big", big, QFS_XATTR_VALUE_MAX, QFS_XATTR_SET, &one), ==, 0);
+  g_assert_cmpint(
+      qfs_xattrs_change(one, "user.big2", big, QFS_XATTR_VALUE_MAX, QFS_XATTR_SET, &none), ==,
+      ENOSPC);
   g_assert_null(none);
   g_bytes_unref(one);
 }
@@ -83,12 +89,12 @@ static void test_damage(void) {
 
 /* user::rwx user:7:MASKED group::r-x mask::rw- other::--x, little-endian */
 static const guint8 acl[] = {
-    2,    0, 0, 0,                            /* version */
-    0x01, 0, 7, 0, 0xff, 0xff, 0xff, 0xff,    /* USER_OBJ */
-    0x02, 0, 7, 0, 7,    0,    0,    0,       /* USER 7 */
-    0x04, 0, 5, 0, 0xff, 0xff, 0xff, 0xff,    /* GROUP_OBJ */
-    0x10, 0, 6, 0, 0xff, 0xff, 0xff, 0xff,    /* MASK */
-    0x20, 0, 1, 0, 0xff, 0xff, 0xff, 0xff,    /* OTHER */
+    2,    0, 0, 0,                         /* version */
+    0x01, 0, 7, 0, 0xff, 0xff, 0xff, 0xff, /* USER_OBJ */
+    0x02, 0, 7, 0, 7,    0,    0,    0,    /* USER 7 */
+    0x04, 0, 5, 0, 0xff, 0xff, 0xff, 0xff, /* GROUP_OBJ */
+    0x10, 0, 6, 0, 0xff, 0xff, 0xff, 0xff, /* MASK */
+    0x20, 0, 1, 0, 0xff, 0xff, 0xff, 0xff, /* OTHER */
 };
 
 static guint8 perm(GBytes *list, const char *name, guint entry) {
@@ -99,7 +105,8 @@ static guint8 perm(GBytes *list, const char *name, guint entry) {
 }
 
 static void test_acl(void) {
-  g_test_message("goal: access list and mode follow each other; a default list and the mode asked for meet");
+  g_test_message(
+      "goal: access list and mode follow each other; a default list and the mode asked for meet");
   g_assert_true(qfs_acl_is_valid(acl, sizeof acl));
   g_assert_false(qfs_acl_is_valid(acl, sizeof acl - 1));
   g_assert_false(qfs_acl_is_valid(acl, 3));
@@ -107,7 +114,8 @@ static void test_acl(void) {
   g_assert_false(qfs_acl_to_mode(acl, sizeof acl, &mode));
   g_assert_cmphex(mode, ==, S_IFREG | S_ISGID | 0761);
   GBytes *list = NULL;
-  g_assert_cmpint(qfs_xattrs_change(NULL, QFS_ACL_ACCESS, acl, sizeof acl, QFS_XATTR_SET, &list), ==, 0);
+  g_assert_cmpint(qfs_xattrs_change(NULL, QFS_ACL_ACCESS, acl, sizeof acl, QFS_XATTR_SET, &list),
+                  ==, 0);
   g_autoptr(GBytes) changed = qfs_acl_chmod(list, S_IFREG | 0624);
   g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 0), ==, 6);
   g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 1), ==, 7);
@@ -115,7 +123,8 @@ static void test_acl(void) {
   g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 3), ==, 2);
   g_assert_cmpuint(perm(changed, QFS_ACL_ACCESS, 4), ==, 4);
   g_bytes_unref(list);
-  g_assert_cmpint(qfs_xattrs_change(NULL, QFS_ACL_DEFAULT, acl, sizeof acl, QFS_XATTR_SET, &list), ==, 0);
+  g_assert_cmpint(qfs_xattrs_change(NULL, QFS_ACL_DEFAULT, acl, sizeof acl, QFS_XATTR_SET, &list),
+                  ==, 0);
   mode = S_IFDIR | 0675;
   g_autoptr(GBytes) inherited = qfs_acl_inherit(list, 077, &mode);
   g_assert_cmphex(mode, ==, S_IFDIR | 0661);

@@ -1,23 +1,27 @@
-/* chunk_gc.c - chunk rows that no record has: left by writes that were not finished, by values that were replaced
- * just before the end of a life or while a node was away, by nodes that stood in.
+/* chunk_gc.c - chunk rows that no record has: left by writes that were not finished, by values that
+ * were replaced just before the end of a life or while a node was away, by nodes that stood in.
  *
- * They harm nobody (storage/record/spans.h), but take space. A run marks and sweeps, under the conditions under which
- * tombstones are collected (tombstone_gc.c): every node is in sync (or evicted: it is wiped before it returns), nothing moves. Node by node it takes pages of the
- * rows' names in the order of objects, asks all nodes for the records that name these objects, and discards
- * the rows that none of them needs: rows of other writes, rows that a newer one of the same write or a later one
- * replaces. (Rows at nodes that do not own them are removed before: remove_strays.c.)
+ * They harm nobody (storage/record/spans.h), but take space. A run marks and sweeps, under the
+ * conditions under which tombstones are collected (tombstone_gc.c): every node is in sync (or
+ * evicted: it is wiped before it returns), nothing moves. Node by node it takes pages of the rows'
+ * names in the order of objects, asks all nodes for the records that name these objects, and
+ * discards the rows that none of them needs: rows of other writes, rows that a newer one of the
+ * same write or a later one replaces. (Rows at nodes that do not own them are removed before:
+ * remove_strays.c.)
  *
- * What protects a row: a write that names its object, under way or begun since the nodes were asked (a rename is nowhere
- * for a moment); an object that is being staged; a pin, for rows that some record of the object had. So a row whose record
- * is not there yet stays: from its chunks to that record some write of its object is always under way, but for while a
- * view is; then the run ends, and what it sent before is refused for its epoch. And nothing goes before a
- * round of settling has made durable what the nodes answered: a power failure must not bring an older record
- * back without its chunks.
+ * What protects a row: a write that names its object, under way or begun since the nodes were asked
+ * (a rename is nowhere for a moment); an object that is being staged; a pin, for rows that some
+ * record of the object had. So a row whose record is not there yet stays: from its chunks to that
+ * record some write of its object is always under way, but for while a view is; then the run ends,
+ * and what it sent before is refused for its epoch. And nothing goes before a round of settling has
+ * made durable what the nodes answered: a power failure must not bring an older record back without
+ * its chunks.
  *
- * A run that met nothing it had to pass over proves that all rows of writes of earlier epochs are some record's:
- * nodes refuse what was sent in those. Then gaps between spans are closed (qfs_spans_merge), once a round of
- * settling has made the discards durable, and a copy of a file from before it is known as one. So a record has few
- * spans but for those of this epoch, unless no life of the store lasts as long as a run.
+ * A run that met nothing it had to pass over proves that all rows of writes of earlier epochs are
+ * some record's: nodes refuse what was sent in those. Then gaps between spans are closed
+ * (qfs_spans_merge), once a round of settling has made the discards durable, and a copy of a file
+ * from before it is known as one. So a record has few spans but for those of this epoch, unless no
+ * life of the store lasts as long as a run.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/protocol/range_digest.h"
@@ -29,18 +33,19 @@
 
 struct QfsChunkGc {
   guint64 id;
-  guint64 epoch;        /* of the view that it is for */
-  gboolean whole;       /* nothing was passed over */
-  QfsNodeSet nodes;     /* still to be swept */
-  guint node;           /* being swept */
-  QfsChunk at;          /* rows up to here are done; none while its object is none */
+  guint64 epoch;    /* of the view that it is for */
+  gboolean whole;   /* nothing was passed over */
+  QfsNodeSet nodes; /* still to be swept */
+  guint node;       /* being swept */
+  QfsChunk at;      /* rows up to here are done; none while its object is none */
   guint limit;
   gboolean more;
-  GPtrArray *rows;      /* of this page, whole groups of (object, index) */
-  GPtrArray *records;   /* that name their objects */
-  GHashTable *busy;     /* QfsObjectId, set: alive, whatever the nodes say */
+  GPtrArray *rows;    /* of this page, whole groups of (object, index) */
+  GPtrArray *records; /* that name their objects */
+  GHashTable *busy;   /* QfsObjectId, set: alive, whatever the nodes say */
   guint waiting;
-  GPtrArray *garbage;   /* of this page, while a round of settling is awaited that began after this one: */
+  /* of this page, while a round of settling is awaited that began after this one: */
+  GPtrArray *garbage;
   guint64 after_round;
   guint64 removed;
 };
@@ -66,8 +71,8 @@ void qfs_chunk_gc_want(QfsCoordinator *c) {
   c->chunk_gc.seq = 0;
 }
 
-/* A number of nothing: when the settled mark has passed it, it has passed all rows that are there now. Those of
- * earlier lives may be numbered above everything that this one did. */
+/* A number of nothing: when the settled mark has passed it, it has passed all rows that are there
+ * now. Those of earlier lives may be numbered above everything that this one did. */
 static guint64 move_mark(QfsCoordinator *c) {
   guint64 seq = qfs_next_seq(c);
   c->settle.n_issued++;
@@ -134,8 +139,9 @@ static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
   return TRUE;
 }
 
-/* The row that `record` reads at the group's index, of those from `from` to `to`; or `to`. Behind the end, too: an
- * empty row there may be all that hides an older one at a node that has not been swept, should the value grow. */
+/* The row that `record` reads at the group's index, of those from `from` to `to`; or `to`. Behind
+ * the end, too: an empty row there may be all that hides an older one at a node that has not been
+ * swept, should the value grow. */
 static guint needed_row(const QfsChunkGc *r, const QfsRecord *record, guint from, guint to) {
   for (guint i = to; i-- > from;)
     if (qfs_spans_have(record->spans, ((const QfsChunk *)r->rows->pdata[i])->version))
@@ -144,7 +150,8 @@ static guint needed_row(const QfsChunkGc *r, const QfsRecord *record, guint from
 }
 
 /* Adds those rows of a group (one object, one index, in the order of their numbers) that can go. */
-static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to, GPtrArray *garbage) {
+static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
+                        GPtrArray *garbage) {
   const QfsChunk *first = r->rows->pdata[from];
   if (is_busy(c, r, first->object))
     return;
@@ -159,7 +166,8 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to, 
     named++;
     needed[needed_row(r, record, from, to) - from] = TRUE;
     for (guint i = 0; i < n; i++)
-      owned[i] = owned[i] || qfs_record_owns(record, ((const QfsChunk *)r->rows->pdata[from + i])->version);
+      owned[i] = owned[i] ||
+                 qfs_record_owns(record, ((const QfsChunk *)r->rows->pdata[from + i])->version);
   }
   for (guint i = 0; i < n; i++) {
     const QfsChunk *row = r->rows->pdata[from + i];
@@ -191,7 +199,8 @@ static void discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
 static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
   g_autoptr(GPtrArray) garbage = qfs_chunks_new();
   for (guint from = 0, to; from < r->rows->len; from = to) {
-    for (to = from + 1; to < r->rows->len && qfs_chunk_same_group(r->rows->pdata[from], r->rows->pdata[to]);)
+    for (to = from + 1;
+         to < r->rows->len && qfs_chunk_same_group(r->rows->pdata[from], r->rows->pdata[to]);)
       to++;
     sweep_group(c, r, from, to, garbage);
   }
@@ -253,7 +262,8 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsChunkGc *r = chunk_gc_of_ticket(c, data);
   if (r == NULL || !chunk_gc_accepts(c, peer, reply))
     return;
-  /* Which row of a group is read depends on the whole group: one that may go on is left for the next page. */
+  /* Which row of a group is read depends on the whole group: one that may go on is left for the
+   * next page. */
   guint n = reply->chunks != NULL ? qfs_chunks_whole_groups(reply->chunks, reply->more) : 0;
   r->more = reply->more;
   if (n == 0) {
@@ -273,7 +283,8 @@ static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 
 static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->removed > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " chunks that no value has were reclaimed", r->removed);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " chunks that no value has were reclaimed",
+            r->removed);
   c->chunk_gc.last_removed = r->removed;
   if (!c->chunk_gc.wanted) /* not asked for again meanwhile */
     c->chunk_gc.forced = FALSE;
@@ -324,15 +335,18 @@ static void chunk_gc_start(QfsCoordinator *c) {
   r->nodes = c->view.in_sync;
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     if (((const QfsReplicatedWrite *)link->data)->message->chunks != NULL)
-      r->whole = FALSE; /* it may bring rows of a write that was given up to nodes that were swept */
+      /* it may bring rows of a write that was given up to nodes that were swept */
+      r->whole = FALSE;
   r->busy = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunk_gc.run = r;
   chunk_gc_step(c);
 }
 
-/* Each life adds a span to a value that is overwritten in it: with none that looks, a record would grow for ever. */
+/* Each life adds a span to a value that is overwritten in it: with none that looks, a record would
+ * grow for ever. */
 void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
-  if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
+  if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted ||
+      c->chunk_gc.proving)
     return;
   g_autoptr(GBytes) fewer = qfs_spans_merge(spans, QFS_SEQ(c->view.epoch, 0));
   if (qfs_spans_count(fewer) < qfs_spans_count(spans)) /* else they are all of this epoch */
@@ -348,14 +362,16 @@ void qfs_chunk_gc_unprove(QfsCoordinator *c) {
 
 void qfs_chunk_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
-  if (c->chunk_gc.run != NULL && (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+  if (c->chunk_gc.run != NULL &&
+      (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     interrupt(c);
   if (c->chunk_gc.proving && c->settle.told >= c->chunk_gc.proof_seq) {
     c->chunk_gc.proving = FALSE;
     c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
     c->chunk_gc.runs++;
   }
-  if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL && c->settle.done > c->chunk_gc.run->after_round)
+  if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL &&
+      c->settle.done > c->chunk_gc.run->after_round)
     discard_page(c, c->chunk_gc.run);
   if (c->chunk_gc.run != NULL || !c->chunk_gc.wanted || !may_run(c))
     return;

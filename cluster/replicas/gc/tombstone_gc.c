@@ -1,17 +1,20 @@
-/* tombstone_gc.c - collecting tombstones: a deleted key is forgotten when nothing older of it can be anywhere.
+/* tombstone_gc.c - collecting tombstones: a deleted key is forgotten when nothing older of it can
+ * be anywhere.
  *
- * A run takes place only while every node is in sync and nothing moves (qfs_tombstone_gc_reason): whoever is away may
- * hold an older version, and would bring it back. Not so who was evicted: it is wiped before it returns. It looks at tombstones that all holders have on stable
- * storage and all nodes know to be so (c->settle.told): a file that was copied before the delete then shows a
- * smaller mark and is rebuilt, never merged. Per batch, at every node: (1) what earlier operations wrote of
- * these keys goes, durably: leftovers of a time as stand-in; (2) the tombstones go. If (2) does not reach
- * every node nothing is lost: a tombstone that stayed gives way to whatever comes later (node.c), and the next
- * run finds it. Any change of the view ends the run; nodes refuse its
+ * A run takes place only while every node is in sync and nothing moves (qfs_tombstone_gc_reason):
+ * whoever is away may hold an older version, and would bring it back. Not so who was evicted: it is
+ * wiped before it returns. It looks at tombstones that all holders have on stable storage and all
+ * nodes know to be so (c->settle.told): a file that was copied before the delete then shows a
+ * smaller mark and is rebuilt, never merged. Per batch, at every node: (1) what earlier operations
+ * wrote of these keys goes, durably: leftovers of a time as stand-in; (2) the tombstones go. If (2)
+ * does not reach every node nothing is lost: a tombstone that stayed gives way to whatever comes
+ * later (node.c), and the next run finds it. Any change of the view ends the run; nodes refuse its
  * requests from then on (they are of an older epoch).
  *
- * A late copy of a request that wrote an older version would bring the key back, too. So only tombstones are collected that
- * were settled before the run's epoch was proposed: nobody had still to answer what is older, so it was not repeated in this
- * epoch, and nodes refuse what was sent before it. A run that meets younger ones asks for a new epoch and begins again.
+ * A late copy of a request that wrote an older version would bring the key back, too. So only
+ * tombstones are collected that were settled before the run's epoch was proposed: nobody had still
+ * to answer what is older, so it was not repeated in this epoch, and nodes refuse what was sent
+ * before it. A run that meets younger ones asks for a new epoch and begins again.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -20,19 +23,19 @@
 
 struct QfsTombstoneGc {
   guint64 id;
-  guint64 epoch;           /* of the view that it is for */
-  guint64 up_to;           /* operations to look at */
+  guint64 epoch; /* of the view that it is for */
+  guint64 up_to; /* operations to look at */
   gint64 deleted_before_ns;
   gboolean forced;
-  gboolean met_younger;    /* tombstones that wait for a new epoch */
-  QfsNodeSet sources;      /* still to be scanned */
-  guint source;            /* 0: the next one is to be taken */
+  gboolean met_younger; /* tombstones that wait for a new epoch */
+  QfsNodeSet sources;   /* still to be scanned */
+  guint source;         /* 0: the next one is to be taken */
   guint64 at_seq;
   char *at_key;
   gboolean more;
-  GPtrArray *batch;        /* tombstones being removed */
-  guint64 last_seq;        /* no later operation may have touched them */
-  guint waiting;           /* answers */
+  GPtrArray *batch; /* tombstones being removed */
+  guint64 last_seq; /* no later operation may have touched them */
+  guint waiting;    /* answers */
 };
 
 static void tombstone_gc_step(QfsCoordinator *c);
@@ -53,10 +56,19 @@ static gboolean intents_are_left(const QfsCoordinator *c) {
   return c->intents_leaving > 0 || qfs_garbage_has_intents(c);
 }
 
-typedef enum { WAIT_NOTHING, WAIT_START, WAIT_NODE, WAIT_QUORUM, WAIT_MOVE, WAIT_RENAMES, WAIT_REPAIRS } Wait;
+typedef enum {
+  WAIT_NOTHING,
+  WAIT_START,
+  WAIT_NODE,
+  WAIT_QUORUM,
+  WAIT_MOVE,
+  WAIT_RENAMES,
+  WAIT_REPAIRS
+} Wait;
 
 static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
-  return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) & ~qfs_evicted_away(c);
+  return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) &
+         ~qfs_evicted_away(c);
 }
 
 static Wait waits_for(const QfsCoordinator *c) {
@@ -178,8 +190,8 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
       p->met_younger = TRUE;
       continue;
     }
-    /* At a holder it is the key's newest version; elsewhere it may be a leftover. A key in use may be about
-     * to change. */
+    /* At a holder it is the key's newest version; elsewhere it may be a leftover. A key in use may
+     * be about to change. */
     if (qfs_set_has(qfs_holders(c, qfs_key_hash(tombstone->key)), peer->index) &&
         qfs_key_find(c, tombstone->key) == NULL)
       g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
@@ -208,7 +220,8 @@ static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
     return;
   }
   if (c->tombstone_gc.removed > 0)
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " tombstones collected", c->tombstone_gc.removed);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " tombstones collected",
+            c->tombstone_gc.removed);
   c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
   c->tombstone_gc.last_removed = c->tombstone_gc.removed;
   c->tombstone_gc.removed = 0;
@@ -249,8 +262,7 @@ static void tombstone_gc_start(QfsCoordinator *c) {
   p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->settle.told;
   p->forced = c->tombstone_gc.forced;
   gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
-  p->deleted_before_ns =
-      p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
+  p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
   p->sources = c->view.in_sync;
   c->tombstone_gc.run = p;
   tombstone_gc_step(c);
@@ -258,9 +270,11 @@ static void tombstone_gc_start(QfsCoordinator *c) {
 
 void qfs_tombstone_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
-  if (c->tombstone_gc.run != NULL && (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+  if (c->tombstone_gc.run != NULL &&
+      (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
     qfs_tombstone_gc_stop(c);
-  if (c->closing || (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
+  if (c->closing ||
+      (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
     c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE; /* later, by schedule */
   if (c->tombstone_gc.run != NULL || c->closing)
     return;

@@ -1,15 +1,16 @@
 /* evict.c - the operator declares a node's replica lost for good.
  *
- * What an evicted node alone held is lost by decision, so nothing waits for it any more: keys whose newest
- * version may be hidden at missing nodes are blocked only while one of those is not evicted, the in-sync set may shrink
- * without it, tombstones are collected without it. The view remembers it (QFS_MARK_EVICTED), and its file is
- * wiped before it joins again, whatever it holds by then. Without a majority the decision is kept in memory,
- * counts at once, and goes into the next view.
+ * What an evicted node alone held is lost by decision, so nothing waits for it any more: keys whose
+ * newest version may be hidden at missing nodes are blocked only while one of those is not evicted,
+ * the in-sync set may shrink without it, tombstones are collected without it. The view remembers it
+ * (QFS_MARK_EVICTED), and its file is wiped before it joins again, whatever it holds by then.
+ * Without a majority the decision is kept in memory, counts at once, and goes into the next view.
  *
- * When as many are evicted as a key has holders, some keys have lost all of them. Then the others take over first
- * (rebalance.c), and only then does anybody return: of such a key the newest version counts that the others happen to
- * have, or it is gone; a value that lost all holders of its chunks is removed, for holes would be read in their place.
- * Lost directories are made anew when all is compared after that (lost_directories.c).
+ * When as many are evicted as a key has holders, some keys have lost all of them. Then the others
+ * take over first (rebalance.c), and only then does anybody return: of such a key the newest
+ * version counts that the others happen to have, or it is gone; a value that lost all holders of
+ * its chunks is removed, for holes would be read in their place. Lost directories are made anew
+ * when all is compared after that (lost_directories.c).
  *
  * E1. An evicted node is in no in-sync set before it was wiped and has caught up.
  * E2. Where some missing node is not evicted, what it may hold is waited for as ever.
@@ -65,7 +66,8 @@ gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
   return holders != 0 && qfs_is_given_up(c, holders);
 }
 
-/* May enough of them have been the only ones that acknowledged some write, which was not settled? */
+/* May enough of them have been the only ones that acknowledged some write, which was not
+ * settled? */
 static gboolean has_lost_writes(const QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_unsettled; i++) {
     const QfsViewSet set = qfs_view_unsettled(c, i);
@@ -83,8 +85,8 @@ static void tell_lost(QfsCoordinator *c) {
   c->losses_told = nodes;
 }
 
-/* Others have taken over, with what was left of lost keys. Who is away, evicted or not, may have other versions of
- * these, which it must not bring back. */
+/* Others have taken over, with what was left of lost keys. Who is away, evicted or not, may have
+ * other versions of these, which it must not bring back. */
 void qfs_evict_strays(QfsCoordinator *c) {
   if (!qfs_has_lost(c))
     return;
@@ -92,15 +94,16 @@ void qfs_evict_strays(QfsCoordinator *c) {
   tell_lost(c); /* without a view it could not be known at the command */
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
-      qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: it may have older versions of lost keys: it will be wiped, too", i);
+      qfs_log(c, G_LOG_LEVEL_WARNING,
+              "node %u: it may have older versions of lost keys: it will be wiped, too", i);
       c->peer[i].evicted = c->peer[i].rebuild = TRUE;
     }
 }
 
 /* ---- by command ---- */
 
-/* Does the node hold the store's data, as far as can be known now? Before the start is over nobody is trusted, and
- * whoever remembers a view counts. */
+/* Does the node hold the store's data, as far as can be known now? Before the start is over nobody
+ * is trusted, and whoever remembers a view counts. */
 static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || peer->rebuild)
     return FALSE;
@@ -138,19 +141,24 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
   if (peer->evicted && !peer->wanted)
     return QFS_OK;
   if (is_in_use(peer)) {
-    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is not evicted: it is in use; take it down first", node);
+    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is not evicted: it is in use; take it down first",
+            node);
     return QFS_BUSY;
   }
   if (is_last(c, node)) {
-    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is not evicted: no other node that has data is up", node);
+    qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is not evicted: no other node that has data is up",
+            node);
     return QFS_INVALID;
   }
   peer->evicted = peer->rebuild = TRUE;
   c->losses_told &= ~QFS_NODE_BIT(node);
-  qfs_log(c, G_LOG_LEVEL_WARNING,
-          "node %u is evicted: what only it had is given up, and it will be wiped before it returns", node);
+  qfs_log(
+      c, G_LOG_LEVEL_WARNING,
+      "node %u is evicted: what only it had is given up, and it will be wiped before it returns",
+      node);
   if (qfs_has_lost(c))
-    qfs_log(c, G_LOG_LEVEL_WARNING, "so many nodes are evicted that keys have lost all their replicas");
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "so many nodes are evicted that keys have lost all their replicas");
   QFS_ANNOUNCE(node_evicted, c);
   gboolean was_blocked = c->blocked;
   if (qfs_has_lost(c) || (was_blocked && has_lost_writes(c)))
@@ -161,7 +169,8 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
   return QFS_OK;
 }
 
-/* Closed, and in a view; or no view can be made now. Who waits for a disk that hangs closes when that answers, and is given up before. */
+/* Closed, and in a view; or no view can be made now. Who waits for a disk that hangs closes when
+ * that answers, and is given up before. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((peer->process != 0 && !peer->is_slow) || c->view_dirty || c->recovery != NULL)
     return FALSE;

@@ -1,15 +1,16 @@
 /* liveness.c - who is away, and who only waits for its disk.
  *
- * These are two facts. A node that owes answers is asked for a heartbeat, which needs no disk: who does not even give that is
- * *silent*; its process or its link is gone. Who does is *slow*.
- *  L1. A silent node is given up after half the timeout if the others can do without it. If they can't, requests that need
- *      it end at their deadlines, and later ones at once.
- *  L2. A slow node is given up only when enough others are several times quicker, and it still counts as present: what the
- *      others can't do alone waits for it.
- *  L3. Deadlines stand still while those who are present would do and one of them waits for its disk. Who was given up would
- *      not do while somebody is silent from whom it has to learn what it missed.
- *  L4. So do those of requests that wait for others of this mount, as for the lock of a key, while those who are present would
- *      do: however long that takes, no node is away.
+ * These are two facts. A node that owes answers is asked for a heartbeat, which needs no disk: who
+ * does not even give that is *silent*; its process or its link is gone. Who does is *slow*.
+ *  L1. A silent node is given up after half the timeout if the others can do without it. If they
+ *      can't, requests that need it end at their deadlines, and later ones at once.
+ *  L2. A slow node is given up only when enough others are several times quicker, and it still
+ *      counts as present: what the others can't do alone waits for it.
+ *  L3. Deadlines stand still while those who are present would do and one of them waits for its
+ *      disk. Who was given up would not do while somebody is silent from whom it has to learn what
+ *      it missed.
+ *  L4. So do those of requests that wait for others of this mount, as for the lock of a key, while
+ *      those who are present would do: however long that takes, no node is away.
  * Whoever was given up is greeted anew again and again, and catches up.
  */
 #include "cluster/replicas/coordinator_private.h"
@@ -19,7 +20,8 @@
 #define SLOW_FACTOR 4
 /* ... by the longest that each took lately: this counts half after so long. */
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
-/* When new writes wait because too much is on its way, slow is who has owed an answer for so long. */
+/* When new writes wait because too much is on its way, slow is who has owed an answer for so
+ * long. */
 #define CROWDED_US (250 * 1000)
 #define CROWDED_LOOK_US (50 * 1000)
 /* What can't be done while it is held up is tried again after so long. */
@@ -27,13 +29,19 @@
 /* Who was in sync for so long may begin anew with suspicions. */
 #define FORGIVEN_US (30 * G_USEC_PER_SEC)
 
-static gint64 patience_us(const QfsCoordinator *c) { return (gint64)c->config.timeout_ms * 500; }
+static gint64 patience_us(const QfsCoordinator *c) {
+  return (gint64)c->config.timeout_ms * 500;
+}
 
 /* How often heartbeats are asked for. */
-static gint64 beat_us(const QfsCoordinator *c) { return (gint64)c->config.timeout_ms * 100; }
+static gint64 beat_us(const QfsCoordinator *c) {
+  return (gint64)c->config.timeout_ms * 100;
+}
 
 /* What takes longer than this waits for a disk. */
-static gint64 usual_us(const QfsCoordinator *c) { return beat_us(c) / 2; }
+static gint64 usual_us(const QfsCoordinator *c) {
+  return beat_us(c) / 2;
+}
 
 /* ---- signs of life ---- */
 
@@ -83,7 +91,8 @@ static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
   gboolean asked = FALSE;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
-    if (peer->state == PEER_CLOSED || (!is_slow_outsider(peer) && owes_us(c, peer, now_us) < usual_us(c)))
+    if (peer->state == PEER_CLOSED ||
+        (!is_slow_outsider(peer) && owes_us(c, peer, now_us) < usual_us(c)))
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_HEARTBEAT, i);
     message->incarnation = peer->incarnation;
@@ -115,7 +124,9 @@ QfsNodeSet qfs_peers_silent(const QfsCoordinator *c) {
   gboolean owed = FALSE; /* mostly nothing is, and what time it is need not be known */
   for (guint i = 1; i <= c->n_peers; i++)
     owed = owed || (c->peer[i].state == PEER_TRUSTED && c->peer[i].silent_since_us != 0);
-  return owed ? silent_for(c, patience_us(c) * 3 / 2, c->env->now_us(c->env)) & qfs_peers_in(c, PEER_TRUSTED) : 0;
+  return owed ? silent_for(c, patience_us(c) * 3 / 2, c->env->now_us(c->env)) &
+                    qfs_peers_in(c, PEER_TRUSTED)
+              : 0;
 }
 
 gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes) {
@@ -127,7 +138,9 @@ QfsNodeSet qfs_peers_mute(const QfsCoordinator *c) {
   gboolean owed = FALSE;
   for (guint i = 1; i <= c->n_peers; i++)
     owed = owed || c->peer[i].silent_since_us != 0;
-  return owed ? silent_for(c, patience_us(c), c->env->now_us(c->env)) & qfs_peers_in(c, PEER_TRUSTED) : 0;
+  return owed
+             ? silent_for(c, patience_us(c), c->env->now_us(c->env)) & qfs_peers_in(c, PEER_TRUSTED)
+             : 0;
 }
 
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent) {
@@ -164,7 +177,8 @@ static void give_up_silent(QfsCoordinator *c, gint64 now_us) {
 gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us) {
   const gint64 now_us = c->env->now_us(c->env);
   QfsNodeSet quick = 0;
-  for (QfsNodeSet rest = qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index); rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index); rest != 0;
+       rest &= rest - 1) {
     const QfsPeer *other = &c->peer[__builtin_ctzll(rest) + 1];
     if (MAX(qfs_rpc_oldest_us(other, now_us), qfs_peer_late_us(other, now_us)) <=
             took_us / SLOW_FACTOR ||
@@ -176,7 +190,8 @@ gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, g
 
 /* L2. */
 static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
-  const gboolean crowded = c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
+  const gboolean crowded =
+      c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
   if (crowded)
     qfs_wake_at(c, now_us + CROWDED_LOOK_US);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
@@ -199,13 +214,16 @@ static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 
     return FALSE;
   if (now_us - peer->alive_us <= 2 * beat_us(c) + usual_us(c))
     return TRUE;
-  return !is_slow_outsider(peer) && peer->state != PEER_OPENING && owes_us(c, peer, now_us) < usual_us(c);
+  return !is_slow_outsider(peer) && peer->state != PEER_OPENING &&
+         owes_us(c, peer, now_us) < usual_us(c);
 }
 
-/* Can every key be written? A view may be allowed that has fewer members than a write needs: others are to catch up from them. */
+/* Can every key be written? A view may be allowed that has fewer members than a write needs: others
+ * are to catch up from them. */
 static gboolean would_do(const QfsCoordinator *c, QfsNodeSet present, QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
-         (qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c)) || BROKEN(few_in_sync_suffice));
+         (qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c)) ||
+          BROKEN(few_in_sync_suffice));
 }
 
 typedef struct {
@@ -224,7 +242,8 @@ static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
     seen.present |= bit;
     if (is_slow_outsider(peer) && !peer->rebuild)
       seen.outside |= bit;
-    else if (peer->state != PEER_OPENING && peer->alive_us - (now_us - owes_us(c, peer, now_us)) >= usual_us(c))
+    else if (peer->state != PEER_OPENING &&
+             peer->alive_us - (now_us - owes_us(c, peer, now_us)) >= usual_us(c))
       seen.waiting |= bit;
   }
   for (guint i = 1; i <= c->n_peers; i++)
@@ -234,7 +253,8 @@ static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
   return seen;
 }
 
-/* Also for a view, which a majority has to promise: an outsider whose disk hangs once more is asked in vain. */
+/* Also for a view, which a majority has to promise: an outsider whose disk hangs once more is asked
+ * in vain. */
 static gboolean do_without_outsiders(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet others = seen->present & qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
@@ -265,8 +285,10 @@ gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing) {
 }
 
 gboolean qfs_is_held_up(const QfsCoordinator *c) {
-  const gboolean passing = c->serving && !c->closing && (c->recovery != NULL || !c->view_stable || c->view_dirty);
-  return (passing && !qfs_is_cut_off(c, qfs_peers_missing(c, qfs_peers_silent(c)))) || qfs_waits_for_outsiders(c);
+  const gboolean passing =
+      c->serving && !c->closing && (c->recovery != NULL || !c->view_stable || c->view_dirty);
+  return (passing && !qfs_is_cut_off(c, qfs_peers_missing(c, qfs_peers_silent(c)))) ||
+         qfs_waits_for_outsiders(c);
 }
 
 gboolean qfs_wait_while_held_up(QfsCoordinator *c, QfsResume again, gpointer data) {

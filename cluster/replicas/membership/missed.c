@@ -1,8 +1,9 @@
 /* missed.c - of how many keys a node that is away lacks the newest version.
  *
- * Counted are its own keys that changed since it was in sync last, each once, when a write is complete
- * without it. After a crash those may be among them that it had not told to be on its disk. What it missed before this
- * coordinator's time is not known, nor what is left of a replica that is to be rebuilt.
+ * Counted are its own keys that changed since it was in sync last, each once, when a write is
+ * complete without it. After a crash those may be among them that it had not told to be on its
+ * disk. What it missed before this coordinator's time is not known, nor what is left of a replica
+ * that is to be rebuilt.
  */
 #include "cluster/replicas/coordinator_private.h"
 
@@ -22,7 +23,9 @@ void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   }
 }
 
-void qfs_missed_forget(QfsPeer *peer) { g_clear_pointer(&peer->missed, g_hash_table_unref); }
+void qfs_missed_forget(QfsPeer *peer) {
+  g_clear_pointer(&peer->missed, g_hash_table_unref);
+}
 
 gint64 qfs_missed_count(const QfsPeer *peer) {
   if (peer->state == PEER_TRUSTED)

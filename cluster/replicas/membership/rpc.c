@@ -13,7 +13,9 @@ static void rpc_free(QfsRpc *rpc) {
 }
 
 /* How often unanswered requests are looked at. */
-static gint64 tick_us(const QfsCoordinator *c) { return (gint64)c->config.timeout_ms * 100; }
+static gint64 tick_us(const QfsCoordinator *c) {
+  return (gint64)c->config.timeout_ms * 100;
+}
 
 /* How long to wait for an answer before the request is repeated. */
 static gint64 repeat_pause_us(const QfsPeer *peer, const QfsRpc *rpc) {
@@ -39,7 +41,8 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   message->node = peer->index;
   message->incarnation = peer->incarnation;
   message->is_overdue = message->is_overdue || peer->state != PEER_TRUSTED;
-  /* The newest epoch ever proposed: a node that promised it must not refuse what is sent beside it. */
+  /* The newest epoch ever proposed: a node that promised it must not refuse what is sent beside
+   * it. */
   message->epoch = message->of_epoch ? c->view.epoch : c->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);
@@ -136,7 +139,8 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
         rpc->sent_us = now_us;
         rpc->tries++;
         if (!rpc->message->of_epoch || (BROKEN(epoch_follows_repeats) && rpc->tries > 0))
-          rpc->message->epoch = MAX(rpc->message->epoch, c->epoch_seen); /* still this coordinator's */
+          /* still this coordinator's */
+          rpc->message->epoch = MAX(rpc->message->epoch, c->epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));
       }
       next_us = MIN(next_us, rpc->sent_us + repeat_pause_us(peer, rpc));

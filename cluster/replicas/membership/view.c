@@ -1,20 +1,26 @@
 /* view.c - epochs: who is in sync, remembered by a majority before it counts.
  *
- * A proposal carries a new epoch with a new in-sync set, in two rounds as in Paxos (Lamport, "Paxos Made Simple",
- * 2001): first a majority promises the epoch, durably; only then is the view itself sent. While that is under way
- * nothing is acknowledged and nothing new is sent; when a majority of all nodes and every in-sync node have it on
- * stable storage it becomes the view, and what is in flight is looked at again under the new in-sync set.
- * Without the promises the view of a coordinator that died could stand at one node under the same epoch as the one
- * that the next coordinator, which did not see that node, made for itself; and so could sequence numbers.
- * The in-sync set never shrinks so far that some key's base holders are all outside: then the old view
- * stays, writes are refused, and gets go on at the trusted nodes; unless all who are missing were evicted.
+ * A proposal carries a new epoch with a new in-sync set, in two rounds as in Paxos (Lamport, "Paxos
+ * Made Simple", 2001): first a majority promises the epoch, durably; only then is the view itself
+ * sent. While that is under way nothing is acknowledged and nothing new is sent; when a majority of
+ * all nodes and every in-sync node have it on stable storage it becomes the view, and what is in
+ * flight is looked at again under the new in-sync set. Without the promises the view of a
+ * coordinator that died could stand at one node under the same epoch as the one that the next
+ * coordinator, which did not see that node, made for itself; and so could sequence numbers. The
+ * in-sync set never shrinks so far that some key's base holders are all outside: then the old view
+ * stays, writes are refused, and gets go on at the trusted nodes; unless all who are missing were
+ * evicted.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-guint qfs_view_nodes(const QfsCoordinator *c) { return c->view.nodes; }
+guint qfs_view_nodes(const QfsCoordinator *c) {
+  return c->view.nodes;
+}
 
-guint qfs_replicas(const QfsCoordinator *c) { return c->view.replicas; }
+guint qfs_replicas(const QfsCoordinator *c) {
+  return c->view.replicas;
+}
 
 QfsNodeSet qfs_view_all(const QfsCoordinator *c) {
   return qfs_set_all(c->view.nodes);
@@ -29,10 +35,11 @@ gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
          (view->former_nodes == 0 || is_majority_of(view->former_nodes, nodes));
 }
 
-/* A view that is known to be durable needs the former nodes no more: whoever finds an older one will not get
- * by without a node that knows this one. */
+/* A view that is known to be durable needs the former nodes no more: whoever finds an older one
+ * will not get by without a node that knows this one. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return c->view_proven ? is_majority_of(c->view.nodes, nodes) : qfs_view_is_majority(&c->view, nodes);
+  return c->view_proven ? is_majority_of(c->view.nodes, nodes)
+                        : qfs_view_is_majority(&c->view, nodes);
 }
 
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state) {
@@ -44,7 +51,8 @@ QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state) {
 }
 
 QfsNodeSet qfs_peers_alive(const QfsCoordinator *c) {
-  return qfs_peers_in(c, PEER_KNOWN) | qfs_peers_in(c, PEER_JOINING) | qfs_peers_in(c, PEER_TRUSTED);
+  return qfs_peers_in(c, PEER_KNOWN) | qfs_peers_in(c, PEER_JOINING) |
+         qfs_peers_in(c, PEER_TRUSTED);
 }
 
 QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash) {
@@ -107,9 +115,11 @@ gboolean qfs_can_write(const QfsCoordinator *c) {
   return c->serving && c->view_stable && c->quorum && c->recovery == NULL;
 }
 
-/* May versions that these holders acknowledged under `set` be hidden from everybody who was seen? Any write quorum of
- * them may have been the ones that had it. What only evicted nodes had is lost, not hidden. */
-static gboolean hides_from(const QfsViewSet *set, QfsNodeSet holders, QfsNodeSet seen, QfsNodeSet given_up) {
+/* May versions that these holders acknowledged under `set` be hidden from everybody who was seen?
+ * Any write quorum of them may have been the ones that had it. What only evicted nodes had is lost,
+ * not hidden. */
+static gboolean hides_from(const QfsViewSet *set, QfsNodeSet holders, QfsNodeSet seen,
+                           QfsNodeSet given_up) {
   QfsNodeSet missing = holders & ~seen;
   return qfs_set_size(missing) >= qfs_write_quorum(set->replicas) && (missing & ~given_up) != 0;
 }
@@ -159,7 +169,8 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "all unsettled writes are accounted for again");
   else if (blocked && !c->blocked)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "some keys are not available: only nodes that are missing or damaged may have their newest version; they wait until "
+            "some keys are not available: only nodes that are missing or damaged may have their "
+            "newest version; they wait until "
             "these nodes return or are evicted");
   c->blocked = blocked;
 }
@@ -174,9 +185,13 @@ static void add_set(QfsView *view, QfsViewSet set) {
     view->unsettled[view->n_unsettled++] = set;
 }
 
-void qfs_view_add_all(QfsView *view) { add_set(view, (QfsViewSet){.nodes = 0, .replicas = view->replicas}); }
+void qfs_view_add_all(QfsView *view) {
+  add_set(view, (QfsViewSet){.nodes = 0, .replicas = view->replicas});
+}
 
-void qfs_view_suspect_all(QfsCoordinator *c) { qfs_view_add_all(&c->view); }
+void qfs_view_suspect_all(QfsCoordinator *c) {
+  qfs_view_add_all(&c->view);
+}
 
 static void note_phase(QfsCoordinator *c) {
   if (c->view.in_sync == c->view.base) {
@@ -188,7 +203,8 @@ static void note_phase(QfsCoordinator *c) {
   if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
     return;
   if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
-    c->phase.is_known = FALSE; /* too many changes to remember: no claims until the in-sync set is whole again */
+    /* too many changes to remember: no claims until the in-sync set is whole again */
+    c->phase.is_known = FALSE;
     return;
   }
   if (c->phase.n_sets == 0)
@@ -221,8 +237,8 @@ static void admit(QfsCoordinator *c, guint first) {
 static void proposal_done(QfsCoordinator *c) {
   QfsView old = c->view;
   gboolean layout = has_other_layout(&c->view, &c->proposal.view);
-  /* Others took over from nodes that are away: who is catching up must hold keys that it never had, and looked
-   * only for what it missed. */
+  /* Others took over from nodes that are away: who is catching up must hold keys that it never had,
+   * and looked only for what it missed. */
   if ((c->view.base & ~c->proposal.view.base) != 0 || layout)
     QFS_ANNOUNCE(keys_reassigned, c);
   if (layout)
@@ -240,13 +256,16 @@ static void proposal_done(QfsCoordinator *c) {
             qfs_replicas(c));
   }
   for (guint i = 1; i <= c->n_peers; i++) /* of a recovery: at its end */
-    if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) && c->peer[i].state == PEER_JOINING) {
+    if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) &&
+        c->peer[i].state == PEER_JOINING) {
       c->peer[i].evicted = FALSE;
-      c->peer[i].rebuild = c->peer[i].filled = FALSE; /* not before: a view without it may come first */
+      /* not before: a view without it may come first */
+      c->peer[i].rebuild = c->peer[i].filled = FALSE;
       c->peer[i].state = PEER_TRUSTED;
       qfs_missed_forget(&c->peer[i]);
       c->peer[i].is_slow = FALSE;
-      c->peer[i].retries = 0; /* only opening well does not mean that it is well: its disk may be full */
+      /* only opening well does not mean that it is well: its disk may be full */
+      c->peer[i].retries = 0;
       c->peer[i].trusted_since_us = c->env->now_us(c->env);
       c->seen |= QFS_NODE_BIT(i);
       qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u is in sync", i);
@@ -327,12 +346,13 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
 
 /* By a majority and by all in-sync nodes. */
 static gboolean is_promised(const QfsCoordinator *c) {
-  return has_proposal_majority(c, c->proposal.promised) && (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
+  return has_proposal_majority(c, c->proposal.promised) &&
+         (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
 }
 
-/* What the files of those show who have promised this epoch, before anybody is told of it: whoever finds the view
- * knows that a file with less is an older copy. A replica that was opened counts by a new view only, so a copy of it
- * from before is known as one from then on. */
+/* What the files of those show who have promised this epoch, before anybody is told of it: whoever
+ * finds the view knows that a file with less is an older copy. A replica that was opened counts by
+ * a new view only, so a copy of it from before is known as one from then on. */
 static void remember_generations(QfsCoordinator *c) {
   for (QfsNodeSet rest = c->proposal.promised & c->proposal.believed; rest != 0; rest &= rest - 1) {
     guint i = (guint)__builtin_ctzll(rest);
@@ -357,17 +377,18 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   }
 }
 
-/* A node's generation is the last epoch that it promised: it only grows, so what a majority remembers is a lower
- * bound, and a file that shows less is an older copy. */
+/* A node's generation is the last epoch that it promised: it only grows, so what a majority
+ * remembers is a lower bound, and a file that shows less is an older copy. */
 static void set_generations(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet alive = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->evicted)
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
-    else if (peer->rebuild) /* also while it is closed: the damage must not be forgotten by a restart */
-      view->left_mark[i - 1] = peer->filled && i <= view->nodes ? QFS_MARK_FILLING(peer->meta.wiped)
-                                                                : QFS_MARK_UNUSABLE;
+    /* also while it is closed: the damage must not be forgotten by a restart */
+    else if (peer->rebuild)
+      view->left_mark[i - 1] =
+          peer->filled && i <= view->nodes ? QFS_MARK_FILLING(peer->meta.wiped) : QFS_MARK_UNUSABLE;
     if (qfs_set_has(alive, i))
       view->generation[i - 1] = peer->meta.generation;
     else /* what it stored last before it went, or in a life before this one */
@@ -404,13 +425,16 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
   gboolean whole = view->in_sync == qfs_set_all(view->nodes);
   if (has_other_layout(view, &c->view) || c->strays.are_expected ||
       was_filled(c, view->in_sync & ~c->view.in_sync))
-    view->no_strays_up_to = 0; /* rows may have come to, or be left at, nodes that are not to own them */
+    /* rows may have come to, or be left at, nodes that are not to own them */
+    view->no_strays_up_to = 0;
   else if (qfs_strays_are_removed(c) && whole)
     view->no_strays_up_to = QFS_NO_STRAYS;
   else if (view->no_strays_up_to == QFS_NO_STRAYS && !whole)
     view->no_strays_up_to = c->settled; /* others stand in from here on */
-  /* A copy of a file from before its rows were removed has them again; what it was then, its own view tells. */
-  for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1) {
+  /* A copy of a file from before its rows were removed has them again; what it was then, its own
+   * view tells. */
+  for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0;
+       rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
     if (meta->has_view)
       view->no_strays_up_to = MIN(view->no_strays_up_to, meta->view.no_strays_up_to);
@@ -480,7 +504,8 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->id = view->epoch;
-    message->force = !peer->rebuild; /* or an older copy would look like the newest, should the view not come through */
+    /* or an older copy would look like the newest, should the view not come through */
+    message->force = !peer->rebuild;
     if (message->force)
       c->proposal.believed |= QFS_NODE_BIT(peer->index);
     qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
@@ -504,11 +529,12 @@ static gboolean has_news(QfsCoordinator *c) {
     return fold;
   gboolean filled = FALSE;
   for (guint i = 1; i <= MIN(qfs_view_nodes(c), c->n_peers); i++)
-    filled = filled || (c->peer[i].state == PEER_JOINING && c->peer[i].filled &&
-                        !c->peer[i].evicted &&
-                        c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
-  return fold || filled || c->tombstone_gc.wants_epoch || c->strays.are_expected || qfs_strays_are_removed(c) ||
-         c->view.former_nodes != 0 || qfs_resize_marks_leavers(c) || qfs_resize_introduces(c);
+    filled =
+        filled || (c->peer[i].state == PEER_JOINING && c->peer[i].filled && !c->peer[i].evicted &&
+                   c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
+  return fold || filled || c->tombstone_gc.wants_epoch || c->strays.are_expected ||
+         qfs_strays_are_removed(c) || c->view.former_nodes != 0 || qfs_resize_marks_leavers(c) ||
+         qfs_resize_introduces(c);
 }
 
 /* Another N or K, or a base that shrinks to the in-sync set. */
@@ -528,7 +554,8 @@ static gboolean propose_layout(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* The view that recovery waits for can't come through: nodes that it was sent to are gone, or promised a newer one. */
+/* The view that recovery waits for can't come through: nodes that it was sent to are gone, or
+ * promised a newer one. */
 static void propose_for_recovery(QfsCoordinator *c) {
   QfsNodeSet alive = qfs_peers_alive(c), hopeful = (c->proposal.sent & alive) | c->proposal.acked;
   if (c->view_stable || !has_proposal_majority(c, alive) ||
@@ -555,28 +582,31 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   gboolean had = c->quorum;
   c->quorum = majority && qfs_view_allows(c, want);
   if (had && !c->quorum)
-    qfs_log(c, G_LOG_LEVEL_WARNING, "no quorum: %u of %u nodes answer, %u in sync: writes are refused",
-            qfs_set_size(alive), qfs_view_nodes(c), qfs_set_size(want));
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "no quorum: %u of %u nodes answer, %u in sync: writes are refused", qfs_set_size(alive),
+            qfs_view_nodes(c), qfs_set_size(want));
   else if (!had && c->quorum)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum: writes are possible");
   if (!c->quorum) {
     if (!c->view_stable && !is_hopeful(c, alive)) {
-      /* The proposal can't come through: go back to the view that is known to be durable, in which those whose
-       * return would make the quorum catch up. Nodes that promised the newer epoch will be proposed a newer one. */
+      /* The proposal can't come through: go back to the view that is known to be durable, in which
+       * those whose return would make the quorum catch up. Nodes that promised the newer epoch will
+       * be proposed a newer one. */
       c->proposal.id = 0;
       c->view_stable = TRUE;
       c->view_stale = TRUE;
     }
     return;
   }
-  /* A member that returned before the in-sync set could do without it becomes trusted by a view, too. */
+  /* A member that returned before the in-sync set could do without it becomes trusted by a view,
+   * too. */
   if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
       qfs_evictions_are_remembered(c)) {
     if (propose_layout(c) || !has_news(c))
       return;
   } else if (!c->view_stable && c->proposal.view.epoch == c->epoch_seen &&
-             (want == c->proposal.view.in_sync ||
-              (has_other_layout(&c->proposal.view, &c->view) && (c->proposal.view.in_sync & ~want) == 0)) &&
+             (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
+                                                   (c->proposal.view.in_sync & ~want) == 0)) &&
              is_hopeful(c, alive)) {
     return; /* on its way */
   }

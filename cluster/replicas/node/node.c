@@ -11,7 +11,8 @@
 /* ... that copies which others have already leave. */
 #define OVERDUE_RESERVE (SPACE_RESERVE / 8)
 #define LONGEST_WRITE (1u << 20) /* what the kernel sends at once */
-/* What is written at most before the disk is asked again: this, or, if that is more, so small a part of the space. */
+/* What is written at most before the disk is asked again: this, or, if that is more, so small a
+ * part of the space. */
 #define SPACE_STEP (1u << 20)
 #define SPACE_PART 1024
 
@@ -23,8 +24,8 @@ QfsNode *qfs_node_new(QfsEnv *env, guint number, guint64 incarnation, QfsReplica
   if (!replica->ops->meta_load(replica, meta, error))
     return NULL;
   if (meta->node != number) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN, "it belongs to node %u, not to node %u", meta->node,
-                number);
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN,
+                "it belongs to node %u, not to node %u", meta->node, number);
     return NULL;
   }
   QfsNode *node = g_new0(QfsNode, 1);
@@ -75,8 +76,8 @@ static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
   return epoch < node->next.promised_epoch && !BROKEN(stale_epoch_accepted);
 }
 
-/* Does the request bring something that takes space to stay? Deletes, views, marks and the ends of batches
- * must work on a full disk, or nothing could make space. */
+/* Does the request bring something that takes space to stay? Deletes, views, marks and the ends of
+ * batches must work on a full disk, or nothing could make space. */
 static gboolean brings_data(const QfsMessage *request) {
   if (request->makes_space)
     return FALSE;
@@ -97,49 +98,60 @@ static guint sharers(const QfsNode *node) {
   return node->next.has_view ? MAX(node->next.view.nodes, node->next.view.replicas) : 5;
 }
 
-/* What a byte of payload may take: once in the log, once in the file, and a quarter more for pages that are not full.
- * (Where there is little space there is no redo log.) */
-static guint64 space_of_copy(guint64 payload) { return payload * 5 / 2; }
+/* What a byte of payload may take: once in the log, once in the file, and a quarter more for pages
+ * that are not full. (Where there is little space there is no redo log.) */
+static guint64 space_of_copy(guint64 payload) {
+  return payload * 5 / 2;
+}
 
-static guint replicas_of(const QfsNode *node) { return node->next.has_view ? node->next.view.replicas : 5; }
+static guint replicas_of(const QfsNode *node) {
+  return node->next.has_view ? node->next.view.replicas : 5;
+}
 
 /* For each of the K copies, which may be on this very disk. */
 static guint64 space_needed(const QfsNode *node, const QfsMessage *request) {
   return space_of_copy(qfs_message_size(request)) * replicas_of(node);
 }
 
-/* What may be written. What so many files are yet to grow by is taken already: else the logs could not be moved once the
- * disk is full, and what is deleted then would never be free. */
+/* What may be written. What so many files are yet to grow by is taken already: else the logs could
+ * not be moved once the disk is full, and what is deleted then would never be free. */
 static guint64 space_left(const QfsReplicaStats *stats, guint files) {
   const guint64 all = stats->disk_free + stats->reusable, taken = stats->owed * files;
   return all > taken ? all - taken : 0;
 }
 
 gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files) {
-  return stats->disk_total != 0 && (space_left(stats, files) < SPACE_RESERVE + SPACE_RESERVE / 8 || stats->disk_free < SPACE_RESERVE / 4);
+  return stats->disk_total != 0 && (space_left(stats, files) < SPACE_RESERVE + SPACE_RESERVE / 8 ||
+                                    stats->disk_free < SPACE_RESERVE / 4);
 }
 
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas) {
-  return stats->disk_total != 0 && space_left(stats, files) < SPACE_RESERVE + 2 * space_of_copy(LONGEST_WRITE) * replicas;
+  return stats->disk_total != 0 &&
+         space_left(stats, files) < SPACE_RESERVE + 2 * space_of_copy(LONGEST_WRITE) * replicas;
 }
 
-gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas, guint files) {
+gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas,
+                                   guint files) {
   const guint64 copy = space_of_copy(payload);
-  return stats->disk_total == 0 ||
-         (space_left(stats, files) >= SPACE_RESERVE + copy * replicas && stats->disk_free >= SPACE_RESERVE / 4 + copy);
+  return stats->disk_total == 0 || (space_left(stats, files) >= SPACE_RESERVE + copy * replicas &&
+                                    stats->disk_free >= SPACE_RESERVE / 4 + copy);
 }
 
-static gboolean is_full(const QfsNode *node, const QfsMessage *request, const QfsReplicaStats *stats) {
+static gboolean is_full(const QfsNode *node, const QfsMessage *request,
+                        const QfsReplicaStats *stats) {
   const guint64 copy = space_of_copy(qfs_message_size(request));
   if (request->is_overdue)
-    return space_left(stats, 1) < OVERDUE_RESERVE + copy || stats->disk_free < OVERDUE_RESERVE + copy / 2;
-  return !qfs_node_stats_have_space(stats, qfs_message_size(request), replicas_of(node), sharers(node));
+    return space_left(stats, 1) < OVERDUE_RESERVE + copy ||
+           stats->disk_free < OVERDUE_RESERVE + copy / 2;
+  return !qfs_node_stats_have_space(stats, qfs_message_size(request), replicas_of(node),
+                                    sharers(node));
 }
 
-/* Refuses before anything is written while a reserve is left: nodes that share a disk then refuse nearly alike, so that
- * mostly a write is refused as a whole. But one of them may have space in its own file that another has not: for the
- * copy that this other one owes then (is_overdue) a part of the reserve is kept free, whatever the files can take: else it
- * would be given up, and could not catch up either.
+/* Refuses before anything is written while a reserve is left: nodes that share a disk then refuse
+ * nearly alike, so that mostly a write is refused as a whole. But one of them may have space in its
+ * own file that another has not: for the copy that this other one owes then (is_overdue) a part of
+ * the reserve is kept free, whatever the files can take: else it would be given up, and could not
+ * catch up either.
  * The disk is asked again after every few writes. */
 static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **error) {
   const guint64 needed = space_needed(node, request);
@@ -164,7 +176,8 @@ static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **err
   }
   /* What is spent before the next look: little of what is there, for others may spend it too. */
   const guint64 space = space_left(&stats, sharers(node));
-  node->space = SPACE_RESERVE + MIN((space - MIN(space, SPACE_RESERVE)) / 16, MAX(SPACE_STEP, space / SPACE_PART));
+  node->space = SPACE_RESERVE +
+                MIN((space - MIN(space, SPACE_RESERVE)) / 16, MAX(SPACE_STEP, space / SPACE_PART));
   return TRUE;
 }
 
@@ -283,16 +296,19 @@ static gboolean refuse_bad_row(QfsNode *node, const QfsMessage *request, const G
   return TRUE;
 }
 
-/* The log takes space itself, and the file is yet to grow by what is in it: before anything is refused the log is moved into the
- * file. */
-static gboolean attempt_with_short_log(QfsNode *node, QfsMessage *request, GPtrArray *replies, GError **error) {
-  if (node->failure != NULL || !is_no_space(*error) || !node->replica->ops->checkpoint(node->replica, TRUE, NULL))
+/* The log takes space itself, and the file is yet to grow by what is in it: before anything is
+ * refused the log is moved into the file. */
+static gboolean attempt_with_short_log(QfsNode *node, QfsMessage *request, GPtrArray *replies,
+                                       GError **error) {
+  if (node->failure != NULL || !is_no_space(*error) ||
+      !node->replica->ops->checkpoint(node->replica, TRUE, NULL))
     return FALSE;
   g_clear_error(error);
   return attempt(node, &request, 1, replies, error);
 }
 
-/* The batch failed as a whole: each request on its own, so that what fits and can be read is kept. */
+/* The batch failed as a whole: each request on its own, so that what fits and can be read is
+ * kept. */
 static void serve_separately(QfsNode *node, QfsMessage **requests, guint n, GPtrArray *replies) {
   for (guint i = 0; i < n; i++) {
     g_autoptr(GError) error = NULL;

@@ -1,5 +1,5 @@
-/* node_serve.c - what each request does to a node's replica, and what it answers. Called within the attempt of a batch
- * (node.c). One thread at a time.
+/* node_serve.c - what each request does to a node's replica, and what it answers. Called within the
+ * attempt of a batch (node.c). One thread at a time.
  */
 #include "cluster/replicas/node/node_private.h"
 #include "cluster/replicas/protocol/range_digest.h"
@@ -13,8 +13,10 @@ typedef gboolean (*Serve)(QfsNode *node, const QfsMessage *request, QfsMessage *
 /* Metadata. */
 
 static void raise_marks(QfsNode *node, const QfsMessage *request, QfsMessage *reply) {
-  if (qfs_raise_to(&node->next.mark, request->mark) | qfs_raise_to(&node->next.settled, request->settled) |
-      qfs_raise_to(&node->next.ceiling, request->ceiling) | qfs_raise_to(&node->next.numbers, request->numbers) |
+  if (qfs_raise_to(&node->next.mark, request->mark) |
+      qfs_raise_to(&node->next.settled, request->settled) |
+      qfs_raise_to(&node->next.ceiling, request->ceiling) |
+      qfs_raise_to(&node->next.numbers, request->numbers) |
       qfs_raise_to(&node->next.rested, request->rested) |
       qfs_raise_to(&node->next.woken, request->woken))
     node->meta_changed = TRUE;
@@ -66,12 +68,14 @@ static gboolean serve_sync(QfsNode *node, const QfsMessage *request, QfsMessage 
                            GError **error) {
   node->durable |= !BROKEN(settle_not_durable);
   raise_marks(node, request, reply);
-  /* Without a mark an fsync(2) may wait, which wants no figures. And after a look at a file Linux notes the exact time of the
-   * next write to it, which the sync then writes to the disk as well. */
+  /* Without a mark an fsync(2) may wait, which wants no figures. And after a look at a file Linux
+   * notes the exact time of the next write to it, which the sync then writes to the disk as
+   * well. */
   return request->mark == 0 || node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
-static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage *reply, GError **error) {
+static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
+                           GError **error) {
   raise_marks(node, request, reply);
   return TRUE;
 }
@@ -95,16 +99,18 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 /* Records. */
 
-/* The order of operations on a key is the order of its versions, but for one case: a tombstone that was
- * collected elsewhere and stayed here. The key began anew there, and a later operation may then have been given
- * a smaller timestamp. While a tombstone counts no later operation sends an older version. */
+/* The order of operations on a key is the order of its versions, but for one case: a tombstone that
+ * was collected elsewhere and stayed here. The key began anew there, and a later operation may then
+ * have been given a smaller timestamp. While a tombstone counts no later operation sends an older
+ * version. */
 static gboolean gives_way(const QfsRecord *stored, const QfsRecord *record,
                           const QfsMessage *request) {
   guint64 seq = request->first_seq != 0 ? request->first_seq : record->seq;
   return stored->kind == QFS_KIND_TOMBSTONE && stored->seq < seq;
 }
 
-static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessage *request, GError **error) {
+static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessage *request,
+                          GError **error) {
   QfsReplica *replica = node->replica;
   QfsApplyResult result;
   if (!replica->ops->record_apply(replica, record, request->force, &result, error))
@@ -149,8 +155,9 @@ static gboolean serve_intent(QfsNode *node, const QfsMessage *request, QfsMessag
 
 static gboolean serve_commit(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  /* The intent stays until its effect is durable everywhere: a power failure may take the effect from some
-   * holders, and then the batch is rolled forward from here. A COMMIT without records removes it. */
+  /* The intent stays until its effect is durable everywhere: a power failure may take the effect
+   * from some holders, and then the batch is rolled forward from here. A COMMIT without records
+   * removes it. */
   if (request->records != NULL && request->records->len > 0)
     return serve_apply(node, request, reply, error);
   note_ended(node, request->id);
@@ -187,8 +194,7 @@ static gboolean serve_read(QfsNode *node, const QfsMessage *request, QfsMessage 
 static gboolean serve_scan_records(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                    GError **error) {
   reply->records = qfs_records_new();
-  return node->replica->ops->record_scan(node->replica, request->after_seq,
-                                         request->key,
+  return node->replica->ops->record_scan(node->replica, request->after_seq, request->key,
                                          request->limit != 0 ? request->limit : SCAN_LIMIT_DEFAULT,
                                          reply->records, &reply->more, error);
 }
@@ -241,7 +247,8 @@ static QfsChunk *first_chunk(GPtrArray *chunks) {
   return chunks != NULL && chunks->len > 0 ? g_ptr_array_index(chunks, 0) : NULL;
 }
 
-static gboolean inspect_chunk(QfsReplica *replica, const QfsChunk *id, QfsMessage *reply, GError **error) {
+static gboolean inspect_chunk(QfsReplica *replica, const QfsChunk *id, QfsMessage *reply,
+                              GError **error) {
   QfsChunk *chunk = NULL;
   if (!replica->ops->chunk_exact(replica, id, &chunk, error))
     return FALSE;
@@ -256,7 +263,8 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
   QfsReplica *replica = node->replica;
   const QfsChunk *id = first_chunk(request->chunks);
   g_autoptr(GError) local = NULL;
-  if (id != NULL ? inspect_chunk(replica, id, reply, &local) : serve_read(node, request, reply, &local))
+  if (id != NULL ? inspect_chunk(replica, id, reply, &local)
+                 : serve_read(node, request, reply, &local))
     return TRUE;
   if (qfs_is_bad_row(local)) {
     reply->bad = qfs_bad_row_copy(replica->ops->bad_row(replica));
@@ -268,29 +276,33 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
 }
 
 static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
-                           GError **error) {
+                             GError **error) {
   const QfsChunk *chunk = first_chunk(request->chunks);
   if (chunk != NULL)
     return node->replica->ops->chunk_repair(node->replica, chunk, request->print,
-                                          chunk->data != NULL || request->force ? chunk : NULL, &reply->more, error);
-  const QfsRecord *record = request->records->len > 0 ? g_ptr_array_index(request->records, 0) : NULL;
+                                            chunk->data != NULL || request->force ? chunk : NULL,
+                                            &reply->more, error);
+  const QfsRecord *record =
+      request->records->len > 0 ? g_ptr_array_index(request->records, 0) : NULL;
   return node->replica->ops->record_repair(node->replica, request->key, request->print, record,
-                                         &reply->more, error);
+                                           &reply->more, error);
 }
 
-/* The place after which the walk goes on: the last row, good or bad. A bad one may be out of order: then the
- * greatest good one, and the bad one is met again. */
-static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessage *reply, GError **error) {
+/* The place after which the walk goes on: the last row, good or bad. A bad one may be out of order:
+ * then the greatest good one, and the bad one is met again. */
+static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
+                             GError **error) {
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   reply->bad_rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
-  if (!node->replica->ops->chunk_walk(node->replica, first_chunk(request->chunks), NULL, TRUE, request->limit,
-                                      rows, reply->bad_rows, &reply->more, error))
+  if (!node->replica->ops->chunk_walk(node->replica, first_chunk(request->chunks), NULL, TRUE,
+                                      request->limit, rows, reply->bad_rows, &reply->more, error))
     return FALSE;
   reply->limit = rows->len + reply->bad_rows->len;
   reply->chunks = qfs_chunks_new();
   const QfsChunk *last = rows->len > 0 ? g_ptr_array_index(rows, rows->len - 1) : NULL;
   if (last == NULL && reply->bad_rows->len > 0)
-    last = &((const QfsBadRow *)g_ptr_array_index(reply->bad_rows, reply->bad_rows->len - 1))->chunk;
+    last =
+        &((const QfsBadRow *)g_ptr_array_index(reply->bad_rows, reply->bad_rows->len - 1))->chunk;
   if (last != NULL) {
     QfsChunk *place = g_memdup2(last, sizeof *last);
     place->data = NULL;
@@ -339,8 +351,9 @@ static gboolean serve_scan_chunks(QfsNode *node, const QfsMessage *request, QfsM
   const gboolean from_chunk = request->chunks != NULL && request->chunks->len > 0;
   const QfsChunk *after = from_chunk ? g_ptr_array_index(request->chunks, 0) : NULL;
   reply->chunks = qfs_chunks_new();
-  if (request->with_count && !node->replica->ops->count_after(node->replica, request->after_seq, &reply->n_records,
-                                                              &reply->n_chunks, error))
+  if (request->with_count &&
+      !node->replica->ops->count_after(node->replica, request->after_seq, &reply->n_records,
+                                       &reply->n_chunks, error))
     return FALSE;
   return node->replica->ops->chunk_scan(node->replica, request->after_seq, after,
                                         request->with_data,
@@ -436,7 +449,8 @@ static const struct {
     [QFS_MESSAGE_WAKE] = {serve_wake, TRUE},
 };
 
-gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *reply, GError **error) {
+gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
+                        GError **error) {
   return handlers[request->type].serve(node, request, reply, error);
 }
 

@@ -54,7 +54,8 @@ static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) 
 #define SEEK_ROWS 64
 
 /* *out_length: of the bytes that the version has at read->index. */
-static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_length, GError **error) {
+static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_length,
+                             GError **error) {
   g_autoptr(QfsChunk) chunk = NULL;
   gboolean newer = FALSE;
   if (!qfs_replica_chunk(replica, read->object, read->index, read->spans, &chunk, &newer, error))
@@ -107,8 +108,8 @@ gboolean qfs_read_run(QfsRead *read, QfsReplica *replica) {
     break;
   case QFS_READ_LIST:
     read->list = qfs_records_new();
-    ok = replica->ops->record_list(replica, read->key, read->after, read->limit, read->whole, read->list,
-                                   &read->more, &error);
+    ok = replica->ops->record_list(replica, read->key, read->after, read->limit, read->whole,
+                                   read->list, &read->more, &error);
     break;
   case QFS_READ_NUMBERED:
     read->list = qfs_records_new();

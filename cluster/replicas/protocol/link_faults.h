@@ -1,5 +1,5 @@
-/* link_faults.h - injected faults of the links between the coordinator and its nodes: a table, and its
- * text forms.
+/* link_faults.h - injected faults of the links between the coordinator and its nodes: a table, and
+ * its text forms.
  *
  * Owns: per node a delay and a probability of loss; the groups of a partition and its one-way cuts;
  * what all that means for a message. Leaves to others: clocks, randomness and delivery

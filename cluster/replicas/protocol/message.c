@@ -1,10 +1,34 @@
 #include "cluster/replicas/protocol/message.h"
 
 static const char *const type_names[] = {
-    "hello", "promise", "view", "apply", "chunks", "intent", "commit", "discard", "sync", "read",
-    "chunk-get", "scan-records", "scan-chunks", "intents", "remove", "wipe", "scan-tombstones", "purge",
-    "list-chunks", "object-records", "ping",
-    "inspect", "mend", "verify", "digest", "digest-chunks", "wake", "heartbeat",
+    "hello",
+    "promise",
+    "view",
+    "apply",
+    "chunks",
+    "intent",
+    "commit",
+    "discard",
+    "sync",
+    "read",
+    "chunk-get",
+    "scan-records",
+    "scan-chunks",
+    "intents",
+    "remove",
+    "wipe",
+    "scan-tombstones",
+    "purge",
+    "list-chunks",
+    "object-records",
+    "ping",
+    "inspect",
+    "mend",
+    "verify",
+    "digest",
+    "digest-chunks",
+    "wake",
+    "heartbeat",
 };
 
 const char *qfs_message_type_name(QfsMessageType type) {
@@ -28,7 +52,9 @@ QfsMessage *qfs_message_new_reply(const QfsMessage *request) {
   return reply;
 }
 
-static GPtrArray *array_ref(GPtrArray *array) { return array ? g_ptr_array_ref(array) : NULL; }
+static GPtrArray *array_ref(GPtrArray *array) {
+  return array ? g_ptr_array_ref(array) : NULL;
+}
 
 QfsMessage *qfs_message_copy(const QfsMessage *message, guint node) {
   QfsMessage *copy = g_slice_dup(QfsMessage, message);

@@ -9,7 +9,9 @@ static guint64 mix(guint64 x) {
   return x ^ (x >> 31);
 }
 
-static guint64 weight(guint64 hash, guint node) { return mix(hash ^ mix(node)); }
+static guint64 weight(guint64 hash, guint node) {
+  return mix(hash ^ mix(node));
+}
 
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
   guint64 weights[QFS_NODES_MAX];

@@ -51,7 +51,8 @@ static gboolean holders_agree(GPtrArray *const *sums, QfsNodeSet among, QfsNodeS
     guint node = (guint)__builtin_ctzll(rest) + 1;
     if (first == 0)
       first = node;
-    else if (!same_sum(qfs_digests_find(sums[first], holders), qfs_digests_find(sums[node], holders)))
+    else if (!same_sum(qfs_digests_find(sums[first], holders),
+                       qfs_digests_find(sums[node], holders)))
       return FALSE;
   }
   return TRUE;
@@ -77,9 +78,10 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) 
 
 /* ---- what a node answers ---- */
 
-/* Adds a row, if the node has to hold it and the request asks for it; `one`: what tells it from others, taken over. */
-static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, guint64 hash, guint64 digest,
-                    QfsDigest *one) {
+/* Adds a row, if the node has to hold it and the request asks for it; `one`: what tells it from
+ * others, taken over. */
+static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, guint64 hash,
+                    guint64 digest, QfsDigest *one) {
   const QfsNodeSet holders = qfs_placement_holders(hash, request->in_sync, request->replicas);
   one->holders = holders;
   one->digest = digest;
@@ -121,12 +123,13 @@ static void add_children(QfsMessage *reply, const GPtrArray *records) {
   }
 }
 
-gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage *request, QfsMessage *reply,
-                            GError **error) {
+gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage *request,
+                            QfsMessage *reply, GError **error) {
   g_autoptr(GPtrArray) records = qfs_records_new();
   begin_reply(reply);
-  if (!replica->ops->record_walk(replica, request->key, request->until, request->with_data, request->limit,
-                                 records, reply->bad_rows, &reply->until, &reply->more, error))
+  if (!replica->ops->record_walk(replica, request->key, request->until, request->with_data,
+                                 request->limit, records, reply->bad_rows, &reply->until,
+                                 &reply->more, error))
     return FALSE;
   reply->limit = records->len + reply->bad_rows->len;
   if (request->holders == 0)
@@ -138,7 +141,8 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
       continue;
     QfsDigest *one = g_new0(QfsDigest, 1);
     one->key = g_strdup(record->key);
-    add_row(reply, request, number, qfs_key_hash(record->key), qfs_record_version_digest(record), one);
+    add_row(reply, request, number, qfs_key_hash(record->key), qfs_record_version_digest(record),
+            one);
   }
   return TRUE;
 }
@@ -157,24 +161,28 @@ guint qfs_chunks_whole_groups(GPtrArray *rows, gboolean more) {
   return n;
 }
 
-/* A row never changes, and its checksum tells whether it is what its name says: so names are enough. */
+/* A row never changes, and its checksum tells whether it is what its name says: so names are
+ * enough. */
 static guint64 name_digest(const QfsChunk *chunk) {
-  const guint64 words[] = {chunk->object.placement, chunk->object.unique, chunk->index, chunk->version};
+  const guint64 words[] = {chunk->object.placement, chunk->object.unique, chunk->index,
+                           chunk->version};
   return qfs_digest(words, sizeof words);
 }
 
-gboolean qfs_digest_chunks(QfsReplica *replica, guint number, const QfsMessage *request, QfsMessage *reply,
-                           GError **error) {
+gboolean qfs_digest_chunks(QfsReplica *replica, guint number, const QfsMessage *request,
+                           QfsMessage *reply, GError **error) {
   const QfsChunk *from = g_ptr_array_index(request->chunks, 0);
   const QfsChunk *until = request->chunks->len > 1 ? g_ptr_array_index(request->chunks, 1) : NULL;
   const QfsChunk *after = qfs_object_is_none(from->object) ? NULL : from;
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   guint n = 0;
   begin_reply(reply);
-  for (guint limit = request->limit; n == 0; limit *= 2) { /* one index may have more rows than that */
+  /* one index may have more rows than that */
+  for (guint limit = request->limit; n == 0; limit *= 2) {
     g_ptr_array_set_size(rows, 0);
     g_ptr_array_set_size(reply->bad_rows, 0);
-    if (!replica->ops->chunk_walk(replica, after, until, FALSE, limit, rows, reply->bad_rows, &reply->more, error))
+    if (!replica->ops->chunk_walk(replica, after, until, FALSE, limit, rows, reply->bad_rows,
+                                  &reply->more, error))
       return FALSE;
     n = qfs_chunks_whole_groups(rows, reply->more);
     if (!reply->more)

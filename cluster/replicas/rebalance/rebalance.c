@@ -1,19 +1,23 @@
 /* rebalance.c - gives nodes what they will have to hold, before anybody relies on it.
  *
- * A move has a target: a part of the in-sync set, and a number of replicas. Everything goes to the target's holders while the present placement stays in
- * charge: writes on their way go to both and count as complete only with both (replicated_write.c), and what was there
- * before is copied in pages by the first of those who certainly have it, the base holders that are in sync. When the
- * copies are durable one view switches to the target, as in-sync set and base set. Two reasons to move:
+ * A move has a target: a part of the in-sync set, and a number of replicas. Everything goes to the
+ * target's holders while the present placement stays in charge: writes on their way go to both and
+ * count as complete only with both (replicated_write.c), and what was there before is copied in
+ * pages by the first of those who certainly have it, the base holders that are in sync. When the
+ * copies are durable one view switches to the target, as in-sync set and base set. Two reasons to
+ * move:
  *
- *   Taking over. The in-sync set has become smaller than the base set: it is the target, with as many replicas. Done only where K-1 is less than the minority of N
- *   that may fail one after another: with more replicas every key keeps a holder anyway; and for nodes that
- *   were evicted (evict.c).
- *   Another K, or a smaller N (resize.c): the target is the in-sync set without the nodes that are to go.
+ *   Taking over. The in-sync set has become smaller than the base set: it is the target, with as
+ *   many replicas. Done only where K-1 is less than the minority of N that may fail one after
+ *   another: with more replicas every key keeps a holder anyway; and for nodes that were evicted
+ *   (evict.c).
+ *   Another K, or a smaller N (resize.c): the target is the in-sync set without the nodes that are
+ *   to go.
  *
- * A change of the in-sync set begins the move anew. Nothing of a move is remembered over a restart but what was copied: a
- * node that has a row already writes nothing. Rows that turn out to be in the wrong place are removed later
- * (remove_strays.c), which is why the view must say that there may be strays before a move begins.
- * Cost: a scan of every in-sync node, and the copies.
+ * A change of the in-sync set begins the move anew. Nothing of a move is remembered over a restart
+ * but what was copied: a node that has a row already writes nothing. Rows that turn out to be in
+ * the wrong place are removed later (remove_strays.c), which is why the view must say that there
+ * may be strays before a move begins. Cost: a scan of every in-sync node, and the copies.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -27,14 +31,14 @@ struct QfsRebalance {
   QfsMoveTarget target;
   QfsNodeSet set, sources; /* The in-sync set, and those of it that are still to be scanned */
   guint source;
-  gboolean records;        /* chunks come first */
+  gboolean records; /* chunks come first */
   gboolean more, done;
   guint64 at_seq;
   char *at_key;
   QfsChunk *at_chunk;
   GPtrArray *deferred[QFS_NODES_MAX + 1]; /* for each node, or NULL: deferred_copies.c */
   guint left;
-  guint64 round;           /* of settling that makes the copies durable */
+  guint64 round; /* of settling that makes the copies durable */
 };
 
 static void rebalance_step(QfsCoordinator *c);
@@ -78,7 +82,8 @@ QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash) {
   return r != NULL ? qfs_placement_holders(hash, r->target.set, r->target.replicas) : 0;
 }
 
-/* Not at once: what stopped it may be a bad row, which is repaired when all is settled, and a move keeps that from ending. */
+/* Not at once: what stopped it may be a bad row, which is repaired when all is settled, and a move
+ * keeps that from ending. */
 static void begin_later(QfsCoordinator *c) {
   qfs_rebalance_stop(c);
   c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
@@ -99,7 +104,8 @@ static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     rebalance_step(c);
 }
 
-/* A value whose chunks are lost: TRUE, and it is not to be spread. What else is known of its key stays known. */
+/* A value whose chunks are lost: TRUE, and it is not to be spread. What else is known of its key
+ * stays known. */
 static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
   return !qfs_object_is_none(record->object) && qfs_is_lost(c, record->object.placement);
 }
@@ -351,7 +357,9 @@ static gboolean may_begin(QfsCoordinator *c) {
     known &= c->view.base & ~qfs_evicted(c);
   if ((c->view.in_sync & ~trusted) != 0 || qfs_peers_in(c, PEER_JOINING) != 0 ||
       ((known & qfs_view_all(c)) != 0 && !qfs_has_lost(c)))
-    return FALSE; /* who is coming is waited for: its coming changes the in-sync set; but see catchup.c on lost keys */
+    /* who is coming is waited for: its coming changes the in-sync set; but see catchup.c on lost
+     * keys */
+    return FALSE;
   gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (c->peer[i].state == PEER_OPENING && now_us - c->peer[i].opening_since_us < patience_us) {
@@ -363,8 +371,8 @@ static gboolean may_begin(QfsCoordinator *c) {
     qfs_wake_at(c, earliest_us);
     return FALSE;
   }
-  /* A crash must not leave rows in wrong places that nobody knows of; and a late copy of what removed rows from
-   * other nodes than the owners must not take what is given to these now. */
+  /* A crash must not leave rows in wrong places that nobody knows of; and a late copy of what
+   * removed rows from other nodes than the owners must not take what is given to these now. */
   if (c->view.no_strays_up_to != 0 || c->strays.removing_epoch == c->view.epoch) {
     c->strays.are_expected = c->view_dirty = TRUE;
     return FALSE;

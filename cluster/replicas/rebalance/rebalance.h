@@ -1,4 +1,5 @@
-/* rebalance.h - data on the move, and what may go: rebalance.c, resize.c, remove_strays.c, evict.c, tombstone_gc.c. */
+/* rebalance.h - data on the move, and what may go: rebalance.c, resize.c, remove_strays.c, evict.c,
+ * tombstone_gc.c. */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -14,25 +15,30 @@ typedef struct {
 
 void qfs_rebalance_consider(QfsCoordinator *c);
 void qfs_rebalance_stop(QfsCoordinator *c);
-gboolean qfs_rebalance_is_due(const QfsCoordinator *c);  /* to be done or under way */
-gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target); /* the view may switch */
+gboolean qfs_rebalance_is_due(const QfsCoordinator *c); /* to be done or under way */
+/* the view may switch */
+gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
 guint qfs_rebalance_progress(const QfsCoordinator *c);
-QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash); /* who is to hold it; 0: no move */
+/* who is to hold it; 0: no move */
+QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash);
 
 void qfs_resize_consider(QfsCoordinator *c);
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
 gboolean qfs_resize_is_over(const QfsCoordinator *c);
 gboolean qfs_resize_grows(const QfsCoordinator *c); /* the view may take the greater N */
-gboolean qfs_resize_introduces(const QfsCoordinator *c); /* new nodes are to get the next view first */
-gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out); /* FALSE: nothing to be moved now */
-gboolean qfs_resize_marks_leavers(const QfsCoordinator *c); /* the next view says that they are unusable */
+/* new nodes are to get the next view first */
+gboolean qfs_resize_introduces(const QfsCoordinator *c);
+/* FALSE: nothing to be moved now */
+gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
+/* the next view says that they are unusable */
+gboolean qfs_resize_marks_leavers(const QfsCoordinator *c);
 guint qfs_resize_progress(const QfsCoordinator *c);
 /* What it waits for, newly allocated; NULL: it goes on. */
 char *qfs_resize_reason(const QfsCoordinator *c);
 
 void qfs_strays_consider(QfsCoordinator *c);
 void qfs_strays_stop(QfsCoordinator *c);
-gboolean qfs_strays_are_due(const QfsCoordinator *c);  /* to be done or under way */
+gboolean qfs_strays_are_due(const QfsCoordinator *c);     /* to be done or under way */
 gboolean qfs_strays_are_removed(const QfsCoordinator *c); /* the next view may say so */
 
 /* ---- evicted nodes: evict.c ---- */
@@ -46,7 +52,8 @@ gboolean qfs_has_lost(const QfsCoordinator *c);
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash);
 void qfs_evict_strays(QfsCoordinator *c); /* before the view that says that others took over */
 gboolean qfs_evictions_are_remembered(const QfsCoordinator *c); /* by the view */
-QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer); /* QFS_OK: decided, the node is to be closed */
+/* QFS_OK: decided, the node is to be closed */
+QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer);
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer);
 
 /* ---- tombstones: tombstone_gc.c ---- */

@@ -1,10 +1,10 @@
 /* remove_strays.c - removes rows from nodes that do not own them.
  *
- * A key's owners are its holders among all nodes of the view, K. Others have rows of it from a time as stand-in, or from
- * before N or K changed. When every node is in sync and nothing moves, what the owners have on stable storage goes
- * elsewhere. The view remembers up to which operation there can be no such rows (QfsView.no_strays_up_to), so that
- * what is looked at is what was written since a node went away; everything, after a move or after
- * a node was filled anew.
+ * A key's owners are its holders among all nodes of the view, K. Others have rows of it from a time
+ * as stand-in, or from before N or K changed. When every node is in sync and nothing moves, what
+ * the owners have on stable storage goes elsewhere. The view remembers up to which operation there
+ * can be no such rows (QfsView.no_strays_up_to), so that what is looked at is what was written
+ * since a node went away; everything, after a move or after a node was filled anew.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -13,10 +13,10 @@
 
 struct QfsStrayRemoval {
   guint64 id;
-  guint64 epoch;           /* of the view that it is for */
-  guint64 up_to;           /* operations to look at */
-  guint node;              /* being looked at */
-  gboolean records;        /* after its chunks */
+  guint64 epoch;    /* of the view that it is for */
+  guint64 up_to;    /* operations to look at */
+  guint node;       /* being looked at */
+  gboolean records; /* after its chunks */
   gboolean more;
   guint64 at_seq;
   char *at_key;
@@ -123,8 +123,8 @@ static void chunks_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 
 static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
   if (t->removed > 0)
-    qfs_log(c, G_LOG_LEVEL_INFO, "%" G_GUINT64_FORMAT " rows were removed from nodes that do not own them",
-            t->removed);
+    qfs_log(c, G_LOG_LEVEL_INFO,
+            "%" G_GUINT64_FORMAT " rows were removed from nodes that do not own them", t->removed);
   c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
   c->view_dirty = TRUE; /* the next view says so */
@@ -164,14 +164,15 @@ static void strays_step(QfsCoordinator *c) {
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, g_memdup2(t->at_chunk, sizeof *t->at_chunk));
   }
-  qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found, qfs_ticket_new(t->id));
+  qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found,
+               qfs_ticket_new(t->id));
 }
 
 gboolean qfs_strays_are_due(const QfsCoordinator *c) {
   QfsNodeSet all = qfs_view_all(c);
   return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
-         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL && !qfs_resize_is_wanted(c) &&
-         c->view.in_sync == all && c->view.base == all;
+         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL &&
+         !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
 }
 
 gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
@@ -180,12 +181,15 @@ gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
 
 void qfs_strays_consider(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
-  /* Also once a move has begun: what it gives to the coming owners would be removed by what was found before. */
+  /* Also once a move has begun: what it gives to the coming owners would be removed by what was
+   * found before. */
   if (c->strays.run != NULL && (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
-                          (!qfs_strays_are_due(c) && !BROKEN(tidy_while_moving))))
+                                (!qfs_strays_are_due(c) && !BROKEN(tidy_while_moving))))
     qfs_strays_stop(c);
-  /* What stand-ins were sent before they ceased to be some must be settled: only then do the owners have it. */
-  if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable || c->strays.done_epoch == c->view.epoch ||
+  /* What stand-ins were sent before they ceased to be some must be settled: only then do the owners
+   * have it. */
+  if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable ||
+      c->strays.done_epoch == c->view.epoch ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->settle.told < c->set_after)
     return;
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);

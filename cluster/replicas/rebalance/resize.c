@@ -1,16 +1,20 @@
 /* resize.c - another number of nodes or replicas than the view in force has.
  *
- * Steps, each of them one view that a majority remembers; a restart at any moment goes on from there:
- *   1. More nodes: they get to know the view in force; then a view with the greater N. The new nodes are unusable at first, and join like any node that
- *      is rebuilt from its peers (catchup.c).
- *   2. Another K, or fewer nodes: the rebalance gives everything to those who will hold it, then a view switches.
- *   3. Nodes above N have nothing to say from then on, but are asked at a start for what was not settled when the
- *      view switched. When it is, they are unusable, and once a later view is durable, which needs the former
- *      majority no more, their replicas are removed and their processes end.
+ * Steps, each of them one view that a majority remembers; a restart at any moment goes on from
+ * there:
+ *   1. More nodes: they get to know the view in force; then a view with the greater N. The new
+ *      nodes are unusable at first, and join like any node that is rebuilt from its peers
+ *      (catchup.c).
+ *   2. Another K, or fewer nodes: the rebalance gives everything to those who will hold it, then a
+ *      view switches.
+ *   3. Nodes above N have nothing to say from then on, but are asked at a start for what was not
+ *      settled when the view switched. When it is, they are unusable, and once a later view is
+ *      durable, which needs the former majority no more, their replicas are removed and their
+ *      processes end.
  *
- * A view with another N is stored at a majority of the former nodes and of its own (QfsView.former_nodes). A
- * start that finds it as the newest needs both majorities, too, until a later view is durable: else two
- * lives, one with each N, could go separate ways.
+ * A view with another N is stored at a majority of the former nodes and of its own
+ * (QfsView.former_nodes). A start that finds it as the newest needs both majorities, too, until a
+ * later view is durable: else two lives, one with each N, could go separate ways.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -55,10 +59,12 @@ static QfsNodeSet introduced(const QfsCoordinator *c) {
   return nodes;
 }
 
-gboolean qfs_resize_grows(const QfsCoordinator *c) { return may_grow(c, introduced(c)); }
+gboolean qfs_resize_grows(const QfsCoordinator *c) {
+  return may_grow(c, introduced(c));
+}
 
-/* A start counts only nodes that know of some view, for others may have forgotten one: new nodes get to know one
- * before the view that they have a say in. */
+/* A start counts only nodes that know of some view, for others may have forgotten one: new nodes
+ * get to know one before the view that they have a say in. */
 gboolean qfs_resize_introduces(const QfsCoordinator *c) {
   return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, introduced(c));
 }
@@ -108,8 +114,8 @@ static void add_peers(QfsCoordinator *c, guint n) {
   }
 }
 
-/* Who is above all numbers that count, and durably known to be unusable, goes. A view that a start would believe only
- * with a majority of the former nodes must not be the newest by then. */
+/* Who is above all numbers that count, and durably known to be unusable, goes. A view that a start
+ * would believe only with a majority of the former nodes must not be the newest by then. */
 static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
       (c->view.former_nodes != 0 && !BROKEN(leavers_removed_early)))
@@ -135,7 +141,8 @@ static void retire_peers(QfsCoordinator *c) {
     peer->retired = FALSE;
     qfs_view_update_blocked(c); /* it hides nothing */
     c->view_dirty = TRUE;
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u is no longer part of the store: its replica was removed", i);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "node %u is no longer part of the store: its replica was removed", i);
   }
 }
 
@@ -171,7 +178,8 @@ void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
   c->resize.told = FALSE;
   c->view_dirty = TRUE;
   if (qfs_resize_is_wanted(c))
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store is to have %u nodes and %u replicas instead of %u and %u",
-            nodes, replicas, qfs_view_nodes(c), qfs_replicas(c));
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "the store is to have %u nodes and %u replicas instead of %u and %u", nodes, replicas,
+            qfs_view_nodes(c), qfs_replicas(c));
   qfs_after_event(c);
 }

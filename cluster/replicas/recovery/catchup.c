@@ -1,12 +1,13 @@
 /* catchup.c - one node returns: it gets what it missed, and then is in sync.
  *
- * From the moment it is JOINING every new write that concerns it is sent to it too. Then, by sequence
- * number from the mark at which it left: (1) what it holds beyond the others is taken away key by key: it
- * was acknowledged to nobody, for recovery saw enough holders without it (or began again with it, while
- * keys were blocked), and what this coordinator sent is driven to completion elsewhere (its chunk rows are
- * nobody's then: chunk_gc.c); (2) chunks and records that the trusted nodes have and it should hold are copied; (3) it makes all
- * that durable, and a view with it in the in-sync set is proposed. A node that must be rebuilt is wiped first and
- * starts from mark 0. Cost: proportional to what it missed (or to what it holds, when rebuilt).
+ * From the moment it is JOINING every new write that concerns it is sent to it too. Then, by
+ * sequence number from the mark at which it left: (1) what it holds beyond the others is taken away
+ * key by key: it was acknowledged to nobody, for recovery saw enough holders without it (or began
+ * again with it, while keys were blocked), and what this coordinator sent is driven to completion
+ * elsewhere (its chunk rows are nobody's then: chunk_gc.c); (2) chunks and records that the trusted
+ * nodes have and it should hold are copied; (3) it makes all that durable, and a view with it in
+ * the in-sync set is proposed. A node that must be rebuilt is wiped first and starts from mark 0.
+ * Cost: proportional to what it missed (or to what it holds, when rebuilt).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/recovery/progress.h"
@@ -19,32 +20,41 @@
 /* Who has a key does not answer: asked again. */
 #define SILENT_PAUSE_US (50 * 1000)
 
-typedef enum { STAGE_WIPE, STAGE_INTENTS, STAGE_EXTRAS, STAGE_INTENTS_GO, STAGE_CHUNKS, STAGE_RECORDS, STAGE_SYNC, STAGE_READY } Stage;
+typedef enum {
+  STAGE_WIPE,
+  STAGE_INTENTS,
+  STAGE_EXTRAS,
+  STAGE_INTENTS_GO,
+  STAGE_CHUNKS,
+  STAGE_RECORDS,
+  STAGE_SYNC,
+  STAGE_READY
+} Stage;
 
 struct QfsCatchup {
   guint64 id;
   guint node;
   Stage stage;
-  guint64 from, until;      /* sequence numbers to look at */
-  guint64 settled_first;    /* the mark when it began to join: what came since has greater numbers */
-  gboolean everything;      /* it may lack what is older than it knows of */
-  QfsNodeSet all;           /* the trusted nodes when it joined: each must be scanned in each stage */
-  QfsNodeSet sources;       /* of these, still to be scanned in this stage */
+  guint64 from, until;   /* sequence numbers to look at */
+  guint64 settled_first; /* the mark when it began to join: what came since has greater numbers */
+  gboolean everything;   /* it may lack what is older than it knows of */
+  QfsNodeSet all;        /* the trusted nodes when it joined: each must be scanned in each stage */
+  QfsNodeSet sources;    /* of these, still to be scanned in this stage */
   guint source;
   guint64 at_seq;
   char *at_key;
   QfsChunk *at_chunk;
   gboolean more;
-  GPtrArray *extras;        /* records of the node being looked at */
+  GPtrArray *extras; /* records of the node being looked at */
   guint next_extra;
-  gboolean pauses;          /* the next one waits for chunks, or an intent, that are on their way */
-  GPtrArray *deferred;          /* records to be copied later: deferred_copies.c */
-  gboolean copying;         /* rows were sent to it, and are not answered yet */
-  GArray *intents;          /* that it has of the time before */
+  gboolean pauses;     /* the next one waits for chunks, or an intent, that are on their way */
+  GPtrArray *deferred; /* records to be copied later: deferred_copies.c */
+  gboolean copying;    /* rows were sent to it, and are not answered yet */
+  GArray *intents;     /* that it has of the time before */
   guint intents_left;
-  guint64 mark;             /* that it has made durable */
+  guint64 mark; /* that it has made durable */
   guint64 sent;
-  QfsProgress progress;     /* of copying */
+  QfsProgress progress; /* of copying */
 };
 
 typedef struct {
@@ -69,7 +79,8 @@ static QfsCatchup *ticket_use(QfsCoordinator *c, gpointer data) {
 static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 
 /* FALSE: the reply is no use; the catch-up was restarted or has ended with its node. */
-static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer, QfsMessage *reply) {
+static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
+                                QfsMessage *reply) {
   guint node = u->node;
   if (qfs_peer_has_done(c, peer, reply))
     return c->peer[node].catchup == u;
@@ -130,7 +141,9 @@ gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
 
 guint qfs_catchup_progress(const QfsPeer *peer) {
   const QfsCatchup *u = peer->catchup;
-  return u == NULL || u->stage < STAGE_CHUNKS ? 0 : u->stage > STAGE_RECORDS ? 99 : qfs_progress_percent(&u->progress);
+  return u == NULL || u->stage < STAGE_CHUNKS ? 0
+         : u->stage > STAGE_RECORDS           ? 99
+                                              : qfs_progress_percent(&u->progress);
 }
 
 void qfs_catchup_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
@@ -149,7 +162,8 @@ QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer) {
     return qfs_peers_in(c, PEER_TRUSTED);
   if (u->stage == STAGE_CHUNKS)
     return u->all;
-  return u->stage == STAGE_RECORDS ? u->sources | (u->source != 0 ? QFS_NODE_BIT(u->source) : 0) : 0;
+  return u->stage == STAGE_RECORDS ? u->sources | (u->source != 0 ? QFS_NODE_BIT(u->source) : 0)
+                                   : 0;
 }
 
 gboolean qfs_catchup_was_from_nothing(const QfsPeer *peer) {
@@ -169,14 +183,17 @@ static void extra_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     extras_next(c, u);
 }
 
-/* Did it hold the key before it left? Else it has a row only as a stand-in, and what is older than that is not for it:
- * remove_strays.c would not find it there. What it is to hold from now on is copied in any case. */
+/* Did it hold the key before it left? Else it has a row only as a stand-in, and what is older than
+ * that is not for it: remove_strays.c would not find it there. What it is to hold from now on is
+ * copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
-  return qfs_set_has(qfs_placement_holders(hash, with, qfs_replicas(c)), u->node) || BROKEN(put_back_at_stand_in);
+  return qfs_set_has(qfs_placement_holders(hash, with, qfs_replicas(c)), u->node) ||
+         BROKEN(put_back_at_stand_in);
 }
 
-/* A trusted node can tell, though not now. Without its answers the catch-up would not come to its end either. */
+/* A trusted node can tell, though not now. Without its answers the catch-up would not come to its
+ * end either. */
 static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   const guint64 hash = qfs_key_hash(key);
   return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
@@ -207,7 +224,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   }
   if (record != NULL && !held_before(c, u, qfs_key_hash(extra->key)))
     record = NULL;
-  /* What takes its place waits for what must be there first (prerequisites.c), and nothing is to be missing meanwhile. */
+  /* What takes its place waits for what must be there first (prerequisites.c), and nothing is to be
+   * missing meanwhile. */
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !BROKEN(put_back_before_chunks)) {
     u->next_extra--;
@@ -223,8 +241,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   qfs_rpc_send(c, &c->peer[u->node], message, extra_removed, ticket_new(u));
 }
 
-/* A node that is being filled remembers that what it holds up to here was compared with the others: when it is
- * interrupted and begins again it need not be compared once more. */
+/* A node that is being filled remembers that what it holds up to here was compared with the others:
+ * when it is interrupted and begins again it need not be compared once more. */
 static void tell_settled(QfsCoordinator *c, const QfsCatchup *u) {
   if (!c->peer[u->node].filled)
     return;
@@ -395,7 +413,8 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   }
   u->stage = STAGE_READY;
-  qfs_chunk_gc_want(c); /* of what it had beyond the others, and of what they have dropped since, rows are left */
+  /* of what it had beyond the others, and of what they have dropped since, rows are left */
+  qfs_chunk_gc_want(c);
   c->view_dirty = TRUE;
 }
 
@@ -460,9 +479,10 @@ static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
   qfs_rpc_send(c, peer, message, wiped, ticket_new(u));
 }
 
-/* Batches that it was told of and whose end it missed: done or taken for nothing, its records are compared
- * like all others. Kept, such an intent would be rolled forward by some later recovery; but it goes only after what was
- * done of it here and is not to be (extras), for without it that would pass for a change like any other. */
+/* Batches that it was told of and whose end it missed: done or taken for nothing, its records are
+ * compared like all others. Kept, such an intent would be rolled forward by some later recovery;
+ * but it goes only after what was done of it here and is not to be (extras), for without it that
+ * would pass for a change like any other. */
 
 static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
@@ -513,9 +533,9 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 
 /* ---- who can learn from whom ---- */
 
-/* Do the trusted nodes have everything that was written while `node` was away? It went to all K holders of
- * the in-sync set of its time (what did not yet is in flight, in memory): some of any K must be trusted. Sets with
- * the node in them are of times when it was there. */
+/* Do the trusted nodes have everything that was written while `node` was away? It went to all K
+ * holders of the in-sync set of its time (what did not yet is in flight, in memory): some of any K
+ * must be trusted. Sets with the node in them are of times when it was there. */
 static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   if (!c->phase.is_known)
     return FALSE;
@@ -528,9 +548,9 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
   return TRUE;
 }
 
-/* Though the trusted nodes are too few: what it must hold of the time before it left, it holds itself, and they have what
- * came since. Not if it was emptied, or if N, K or the base set changed meanwhile: it must hold keys then that it never had, of which
- * none of them may be a holder. */
+/* Though the trusted nodes are too few: what it must hold of the time before it left, it holds
+ * itself, and they have what came since. Not if it was emptied, or if N, K or the base set changed
+ * meanwhile: it must hold keys then that it never had, of which none of them may be a holder. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   return !c->peer[node].rebuild &&
          (qfs_set_has(c->view.base, node) || BROKEN(few_suffice_after_resize)) &&
@@ -567,10 +587,12 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     wipe(c, u, peer);
     break;
   case STAGE_INTENTS:
-    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_INTENTS, u->node), intents_found, ticket_new(u));
+    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_INTENTS, u->node), intents_found,
+                 ticket_new(u));
     break;
   case STAGE_EXTRAS: {
-    if (peer->state == PEER_KNOWN) { /* joins from here on: a wipe must not take new writes with it */
+    /* joins from here on: a wipe must not take new writes with it */
+    if (peer->state == PEER_KNOWN) {
       if (!may_learn(c, u->node) && !BROKEN(catchup_from_nobody)) {
         catchup_restart(c, u); /* whom it was to learn from are gone */
         return;
@@ -658,7 +680,8 @@ gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
 
 /* Everything is copied but what is held back. */
 static gboolean is_waiting(const QfsCatchup *u) {
-  return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->deferred->len > 0 && !u->copying;
+  return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->deferred->len > 0 &&
+         !u->copying;
 }
 
 void qfs_catchup_consider(QfsCoordinator *c) {
@@ -685,7 +708,8 @@ void qfs_catchup_consider(QfsCoordinator *c) {
       continue;
     }
     if (c->blocked && !qfs_set_has(c->seen, i))
-      continue; /* recovery first takes in what it has; wiped, it would pass for somebody who was seen */
+      /* recovery first takes in what it has; wiped, it would pass for somebody who was seen */
+      continue;
     if (qfs_has_lost(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
       continue; /* first it is settled what is left of keys that lost all their holders */
     if (may_learn(c, i))

@@ -1,26 +1,33 @@
 /* degraded_start.c - the in-sync nodes are too few to go on with, and others have what is missing.
  *
- * The in-sync set has so few members left that some keys have no holder that is whole (qfs_view_allows). But every acknowledged
- * version was at a write quorum or more at any time. So if fewer than a write quorum of all nodes are missing, or all that are were
- * evicted, somebody who is there has it: stragglers, who left the in-sync set, have what was settled then, and what came since
- * is found wherever it is. Recovery then looks not above the settled mark, but above the least mark at which a
- * node left (U1), and completes all that at the in-sync nodes. After that these have what the stragglers missed,
- * who catch up as ever, and a view with both is possible. Cost: proportional to what was missed.
+ * The in-sync set has so few members left that some keys have no holder that is whole
+ * (qfs_view_allows). But every acknowledged version was at a write quorum or more at any time. So
+ * if fewer than a write quorum of all nodes are missing, or all that are were evicted, somebody who
+ * is there has it: stragglers, who left the in-sync set, have what was settled then, and what came
+ * since is found wherever it is. Recovery then looks not above the settled mark, but above the
+ * least mark at which a node left (U1), and completes all that at the in-sync nodes. After that
+ * these have what the stragglers missed, who catch up as ever, and a view with both is possible.
+ * Cost: proportional to what was missed.
  *
- * Where the in-sync set is smaller than a write quorum only its members show by their marks that they have what was settled; a straggler that
- * had it, too, may be an older copy by now. So all but one of the in-sync set may be missing then, and none where it was one node.
+ * Where the in-sync set is smaller than a write quorum only its members show by their marks that
+ * they have what was settled; a straggler that had it, too, may be an older copy by now. So all but
+ * one of the in-sync set may be missing then, and none where it was one node.
  *
- * U1. Also a node that is still away: what it missed is at the members then, whatever the sets were in between.
- * U2. A straggler is in no in-sync set before it has caught up: a crash finds the same as before. When no member is left
- *     one must begin all the same. The view that says so says, too, that any write quorum may hide what nobody else
- *     has: without enough of them all keys are blocked; and what it calls settled is nothing newer than U1.
- * U3. A straggler may have what an earlier start did without (recovery_batches.c), which by its number looks like what was
- *     settled before that start. Up to the mark at which the straggler left it is that. Above, nobody needs its row: that
- *     start had found everything acknowledged and given it new numbers, or it was settled by then, at all K holders. At
- *     less than a write quorum of those a void version may have taken its place, and some are missing: while one of K is left nothing is
- *     lost by leaving out what is void. Else (K is even, or nodes were evicted) it may be all that is left, and counts.
- * U4. What is settled is at all K holders, so that all but one of them may be missing; what is not, at a write quorum of those who were in the in-sync set
- *     since then.
+ * U1. Also a node that is still away: what it missed is at the members then, whatever the sets were
+ *     in between.
+ * U2. A straggler is in no in-sync set before it has caught up: a crash finds the same as before.
+ *     When no member is left one must begin all the same. The view that says so says, too, that any
+ *     write quorum may hide what nobody else has: without enough of them all keys are blocked; and
+ *     what it calls settled is nothing newer than U1.
+ * U3. A straggler may have what an earlier start did without (recovery_batches.c), which by its
+ *     number looks like what was settled before that start. Up to the mark at which the straggler
+ *     left it is that. Above, nobody needs its row: that start had found everything acknowledged
+ *     and given it new numbers, or it was settled by then, at all K holders. At less than a write
+ *     quorum of those a void version may have taken its place, and some are missing: while one of K
+ *     is left nothing is lost by leaving out what is void. Else (K is even, or nodes were evicted)
+ *     it may be all that is left, and counts.
+ * U4. What is settled is at all K holders, so that all but one of them may be missing; what is not,
+ *     at a write quorum of those who were in the in-sync set since then.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -73,7 +80,8 @@ static QfsNodeSet recent_members(const QfsCoordinator *c) {
   return set;
 }
 
-/* Nodes that may have what nobody has who is there. Whoever was never in the in-sync set since the base set was made has nothing of that. */
+/* Nodes that may have what nobody has who is there. Whoever was never in the in-sync set since the
+ * base set was made has nothing of that. */
 static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
   return qfs_view_all(c) & (c->view.base | recent_members(c)) & ~qfs_degraded_start_present(c);
 }
@@ -85,7 +93,8 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
   QfsNodeSet missing = missing_nodes(c);
   const guint replicas = qfs_replicas(c), members_then = qfs_set_size(c->view.in_sync);
   return qfs_is_given_up(c, missing) || /* U4 */
-         (qfs_set_size(missing & recent_members(c)) < MIN(qfs_write_quorum(replicas), members_then) &&
+         (qfs_set_size(missing & recent_members(c)) <
+              MIN(qfs_write_quorum(replicas), members_then) &&
           qfs_set_size(missing) < replicas);
 }
 
@@ -168,5 +177,6 @@ void qfs_degraded_start_tell(QfsCoordinator *c) {
   g_autofree char *text = qfs_waits_for_text(c);
   if (text != NULL)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "too many in-sync nodes are missing: waits for %s, with their files, or to be evicted", text);
+            "too many in-sync nodes are missing: waits for %s, with their files, or to be evicted",
+            text);
 }

@@ -9,7 +9,9 @@
 /* After so long without a row it stands still. */
 #define STILL_US (10 * G_USEC_PER_SEC)
 
-static guint64 work_of(QfsRows rows) { return rows.records + CHUNK_WORK * rows.chunks; }
+static guint64 work_of(QfsRows rows) {
+  return rows.records + CHUNK_WORK * rows.chunks;
+}
 
 /* Never less than was read: rows are added meanwhile. */
 static guint64 in_all(const QfsProgress *progress, guint64 counted, guint64 read) {
@@ -27,7 +29,8 @@ static void note_percent(QfsProgress *progress) {
 }
 
 void qfs_progress_begin(QfsProgress *progress, guint sources, gint64 now_us) {
-  *progress = (QfsProgress){.sources = sources, .read_us = now_us, .mark = {{now_us, 0}, {now_us, 0}}};
+  *progress =
+      (QfsProgress){.sources = sources, .read_us = now_us, .mark = {{now_us, 0}, {now_us, 0}}};
 }
 
 void qfs_progress_count(QfsProgress *progress, QfsRows rows) {
@@ -48,7 +51,9 @@ void qfs_progress_read(QfsProgress *progress, QfsRows rows, gint64 now_us) {
   progress->mark[1].work = work_of(progress->read);
 }
 
-guint qfs_progress_percent(const QfsProgress *progress) { return progress->percent; }
+guint qfs_progress_percent(const QfsProgress *progress) {
+  return progress->percent;
+}
 
 QfsRows qfs_progress_all(const QfsProgress *progress) {
   return (QfsRows){in_all(progress, progress->all.records, progress->read.records),
@@ -58,7 +63,9 @@ QfsRows qfs_progress_all(const QfsProgress *progress) {
 gint64 qfs_progress_left_s(const QfsProgress *progress, gint64 now_us) {
   const gint64 time_us = progress->read_us - progress->mark[0].at_us;
   const guint64 read = work_of(progress->read), lately = read - progress->mark[0].work;
-  if (time_us < RATE_MIN_US || lately == 0 || progress->counted == 0 || now_us - progress->read_us > STILL_US)
+  if (time_us < RATE_MIN_US || lately == 0 || progress->counted == 0 ||
+      now_us - progress->read_us > STILL_US)
     return -1;
-  return (gint64)((gdouble)(work_in_all(progress) - read) * (gdouble)time_us / (gdouble)lately / G_USEC_PER_SEC);
+  return (gint64)((gdouble)(work_in_all(progress) - read) * (gdouble)time_us / (gdouble)lately /
+                  G_USEC_PER_SEC);
 }

@@ -1,19 +1,20 @@
 /* recovery.c - start of the store, and the return from losing too many trusted nodes at once.
  *
- * From the newest view that a majority remembers: every member of its in-sync set that opened becomes a member of a
- * new epoch's in-sync set; then all operations past the settled mark that any node holds are completed on all
- * holders, before anybody counts as in sync. Keys of which too few holders were seen stay blocked.
+ * From the newest view that a majority remembers: every member of its in-sync set that opened
+ * becomes a member of a new epoch's in-sync set; then all operations past the settled mark that any
+ * node holds are completed on all holders, before anybody counts as in sync. Keys of which too few
+ * holders were seen stay blocked.
  *
  * When the in-sync nodes that opened are too few, others may help: degraded_start.c.
  *
- * A start that has accounted for everything, but not met all nodes, makes what it found durable and puts a mark into the
- * view: of what is below it only what in-sync nodes have counts from then on. While keys are blocked the mark is for the
- * others: partial_starts.c.
+ * A start that has accounted for everything, but not met all nodes, makes what it found durable and
+ * puts a mark into the view: of what is below it only what in-sync nodes have counts from then on.
+ * While keys are blocked the mark is for the others: partial_starts.c.
  *
- * A node that has a record has all its chunk rows that are not settled (replicated_write.c), or they are on stable storage at a write quorum
- * others (moved_chunks.c). So every row that a winning
- * record owns is found, and goes to all holders before the record does. Rows that no winner owns are left
- * where they are: no later version can take them for its own (chunk_gc.c removes them).
+ * A node that has a record has all its chunk rows that are not settled (replicated_write.c), or
+ * they are on stable storage at a write quorum others (moved_chunks.c). So every row that a winning
+ * record owns is found, and goes to all holders before the record does. Rows that no winner owns
+ * are left where they are: no later version can take them for its own (chunk_gc.c removes them).
  */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
@@ -66,16 +67,18 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   guint64 ceiling = 0, numbers = QFS_ROOT_NUMBER;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
-    peer->evicted = peer->evicted || (!qfs_set_has(view->in_sync, i) &&
-                                      view->left_mark[i - 1] == QFS_MARK_EVICTED);
+    peer->evicted = peer->evicted ||
+                    (!qfs_set_has(view->in_sync, i) && view->left_mark[i - 1] == QFS_MARK_EVICTED);
     if (peer->state != PEER_KNOWN || !peer->meta.has_view)
       continue;
     ceiling = MAX(ceiling, peer->meta.ceiling);
     numbers = MAX(numbers, peer->meta.numbers);
-    if (qfs_set_has(view->in_sync, i) && !peer->evicted) /* others may know of times that this view's members do not */
+    /* others may know of times that this view's members do not */
+    if (qfs_set_has(view->in_sync, i) && !peer->evicted)
       c->settled = MAX(c->settled, peer->meta.settled);
   }
-  c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0; /* looked for once these are back */
+  /* looked for once these are back */
+  c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
   c->settle.told = c->settled;
   c->last_seq = MAX(c->last_seq, c->settled);
   if (BROKEN(ceiling_forgotten))
@@ -106,7 +109,8 @@ static gboolean choose_new_store(QfsCoordinator *c) {
 static gboolean choose_view(QfsCoordinator *c) {
   if (c->config.create && choose_new_store(c))
     return TRUE;
-  QfsNodeSet remember = qfs_evicted(c); /* as if they had answered: what they alone know is given up */
+  /* as if they had answered: what they alone know is given up */
+  QfsNodeSet remember = qfs_evicted(c);
   const QfsView *newest = NULL;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
@@ -122,15 +126,16 @@ static gboolean choose_view(QfsCoordinator *c) {
     return FALSE;
   /* Not before: a node that was away since the store had more nodes may be the first to answer. */
   if (newest->nodes > c->n_peers) {
-    c->failure = g_strdup_printf("it has %u nodes, and the places of only %u are known", newest->nodes,
-                                 c->n_peers);
+    c->failure = g_strdup_printf("it has %u nodes, and the places of only %u are known",
+                                 newest->nodes, c->n_peers);
     return FALSE;
   }
   adopt_view(c, newest);
   return TRUE;
 }
 
-gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, QfsRecoveryStep *step) {
+gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                               QfsRecoveryStep *step) {
   return qfs_recovery_is_current(c, step) &&
          (BROKEN(full_node_awaited) ? reply != NULL && qfs_peer_reply_ok(c, peer, reply)
                                     : qfs_peer_has_done(c, peer, reply)) &&
@@ -148,12 +153,14 @@ void qfs_recovery_end(QfsCoordinator *c) {
     }
   if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
     qfs_chunk_gc_want(c);
-    qfs_log(c, G_LOG_LEVEL_MESSAGE, "recovered %u records and %u chunks written before the last stop",
-            r->todo_records->len, r->todo_chunks->len);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "recovered %u records and %u chunks written before the last stop", r->todo_records->len,
+            r->todo_chunks->len);
   }
   r->seen_before = c->seen;
   if (r->is_degraded)
-    qfs_view_begin_phase(c, r->begun_after); /* whatever was before, the members have what the others missed */
+    /* whatever was before, the members have what the others missed */
+    qfs_view_begin_phase(c, r->begun_after);
   qfs_recovery_free(c);
   c->serving = TRUE;
   c->set_after = c->last_seq; /* what was found is one with what comes */
@@ -163,7 +170,8 @@ void qfs_recovery_end(QfsCoordinator *c) {
 
 /* ---- the mark ---- */
 
-/* May a node that was not seen have something of an earlier life? Removing an intent is not durable at once. */
+/* May a node that was not seen have something of an earlier life? Removing an intent is not durable
+ * at once. */
 static gboolean may_return(const QfsCoordinator *c) {
   const QfsRecovery *r = c->recovery;
   return g_hash_table_size(r->intents) > 0 || (qfs_set_all(c->n_peers) & ~r->scanned) != 0;
@@ -187,9 +195,10 @@ static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     qfs_view_propose(c, c->recovery->members, c->view.base);
 }
 
-/* Whatever was acknowledged before this life of keys that are not blocked was seen, and is at all holders, now on stable
- * storage. What else comes to light of that time is void, whether its keys are written again before that or not, and part of it may be undone by
- * then (catchup.c). The view says so before anything is served. */
+/* Whatever was acknowledged before this life of keys that are not blocked was seen, and is at all
+ * holders, now on stable storage. What else comes to light of that time is void, whether its keys
+ * are written again before that or not, and part of it may be undone by then (catchup.c). The view
+ * says so before anything is served. */
 void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   r->marks_all = !c->blocked;
@@ -201,7 +210,8 @@ void qfs_recovery_mark(QfsCoordinator *c) {
   r->left = qfs_set_size(r->members);
   for (QfsNodeSet rest = r->members; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
-    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), made_durable, qfs_recovery_step(r, peer->index));
+    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), made_durable,
+                 qfs_recovery_step(r, peer->index));
   }
 }
 
@@ -294,7 +304,8 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (!c->view_known && (somebody_opens(c) || !choose_view(c)))
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_somebody_unseen(c) && !c->recover_again)
+  if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_somebody_unseen(c) &&
+      !c->recover_again)
     return;
   if (somebody_opens(c) ||
       (!qfs_view_has_majority(c, qfs_peers_alive(c)) && !BROKEN(recovery_from_minority)))

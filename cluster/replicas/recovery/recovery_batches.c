@@ -1,7 +1,8 @@
-/* recovery_batches.c - batches that a start finds: which of them are rolled forward, and what is void. See recovery.c.
+/* recovery_batches.c - batches that a start finds: which of them are rolled forward, and what is
+ * void. See recovery.c.
  *
- * Intents are found at the nodes that were scanned. What members have of a batch was, or is, completed. Of what nodes that
- * are no members have, the intents decide.
+ * Intents are found at the nodes that were scanned. What members have of a batch was, or is,
+ * completed. Of what nodes that are no members have, the intents decide.
  */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
@@ -14,7 +15,9 @@ static gint by_id(gconstpointer a, gconstpointer b) {
 }
 
 /* Or carried from an earlier batch (atomic_batch.c), whose own intent says what became of that. */
-static gboolean is_own(const QfsFoundIntent *found, const QfsRecord *record) { return record->seq == found->id; }
+static gboolean is_own(const QfsFoundIntent *found, const QfsRecord *record) {
+  return record->seq == found->id;
+}
 
 static void guest_free(gpointer data) {
   qfs_record_unref(((QfsRecoveryGuest *)data)->record);
@@ -28,7 +31,8 @@ static void found_intent_free(gpointer data) {
 }
 
 void qfs_recovery_init_batches(QfsRecovery *r) {
-  r->guests = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+  r->guests =
+      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
 }
 
@@ -45,19 +49,20 @@ void qfs_recovery_note_guest(QfsRecovery *r, guint node, QfsRecord *record) {
   g_ptr_array_add(rows, guest);
 }
 
-/* What an earlier start did without may be undone in part at a node that was catching up; and others may have built on what
- * they saw without it. */
+/* What an earlier start did without may be undone in part at a node that was catching up; and
+ * others may have built on what they saw without it. */
 gboolean qfs_recovery_counts(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
   if (r->is_degraded && (r->voids_count || BROKEN(void_counts_when_united) ||
-                    record->seq <= qfs_degraded_start_settled_at(c, node)))
+                         record->seq <= qfs_degraded_start_settled_at(c, node)))
     return TRUE;
   return (record->seq >= r->void_below || BROKEN(void_versions_taken)) &&
          qfs_partial_start_voids(c, record->seq, qfs_key_hash(record->key)) == 0;
 }
 
-/* An earlier life had seen what became of the batch when its operations began: the first one of which that is known. It
- * had not been acknowledged if one of its keys was accounted for without it. */
+/* An earlier life had seen what became of the batch when its operations began: the first one of
+ * which that is known. It had not been acknowledged if one of its keys was accounted for without
+ * it. */
 static guint64 void_since(const QfsCoordinator *c, const QfsFoundIntent *found) {
   guint64 since = 0;
   if (found->id < c->recovery->void_below)
@@ -86,12 +91,14 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
   return TRUE;
 }
 
-/* Would enough holders of all keys have been seen also without the nodes that have the intent? Then, if no
- * in-sync node has it, an earlier recovery saw that it never reached its quorum and took it for nothing; the
- * keys have gone their own ways since, and rolling it forward now would move only one of them. The view says of
- * which intents that was seen for good, by the time that a life serves what it found (mark, partial_starts.c); the numbers of rows
- * do not say it, for a start gives new ones also to rows of keys that are blocked. That holds for a member's, too, which
- * may be one for want of a better (degraded_start.c): a batch that was carried out is on stable storage at all holders by then. */
+/* Would enough holders of all keys have been seen also without the nodes that have the intent?
+ * Then, if no in-sync node has it, an earlier recovery saw that it never reached its quorum and
+ * took it for nothing; the keys have gone their own ways since, and rolling it forward now would
+ * move only one of them. The view says of which intents that was seen for good, by the time that a
+ * life serves what it found (mark, partial_starts.c); the numbers of rows do not say it, for a
+ * start gives new ones also to rows of keys that are blocked. That holds for a member's, too, which
+ * may be one for want of a better (degraded_start.c): a batch that was carried out is on stable
+ * storage at all holders by then. */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
   if (found->void_since != 0 && !BROKEN(abandoned_intent_revived) &&
@@ -102,9 +109,11 @@ static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   return found->seen_without;
 }
 
-/* What an abandoned batch did at a node that is no member is half of it: void, and so is what was built on it there, of
- * which nothing was acknowledged that others do not have. What members have of it was completed. */
-static gboolean is_of(const QfsRecoveryGuest *guest, const QfsFoundIntent *found, const QfsRecord *record) {
+/* What an abandoned batch did at a node that is no member is half of it: void, and so is what was
+ * built on it there, of which nothing was acknowledged that others do not have. What members have
+ * of it was completed. */
+static gboolean is_of(const QfsRecoveryGuest *guest, const QfsFoundIntent *found,
+                      const QfsRecord *record) {
   if (!is_own(found, record) || strcmp(guest->record->key, record->key) != 0)
     return FALSE;
   const int order = qfs_record_compare(guest->record, record);
@@ -139,11 +148,12 @@ static void take_guests(QfsRecovery *r, GPtrArray *abandoned) {
   }
 }
 
-/* An intent may be older than the settled mark: its batch was completed, and newer versions of its keys may be
- * settled, which the scans do not show. Rolled forward, it would give an old version a new number. */
+/* An intent may be older than the settled mark: its batch was completed, and newer versions of its
+ * keys may be settled, which the scans do not show. Rolled forward, it would give an old version a
+ * new number. */
 
 typedef struct {
-  QfsRecoveryStep step;               /* first */
+  QfsRecoveryStep step; /* first */
   QfsRecord *record;
 } IntentCheck;
 
@@ -243,8 +253,8 @@ static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     qfs_recovery_write_more(c);
 }
 
-/* A start that is cut off in the middle of rolling a batch forward may be followed by one that meets other nodes: it
- * must find the intent, or it would take half of the batch for the whole. */
+/* A start that is cut off in the middle of rolling a batch forward may be followed by one that
+ * meets other nodes: it must find the intent, or it would take half of the batch for the whole. */
 void qfs_recovery_spread_intents(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
@@ -278,8 +288,9 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     qfs_recovery_end(c);
 }
 
-/* What was taken for nothing stays at nodes that are no members until what was done of it there is undone (catchup.c), or it is
- * void by its number: without the intent the next start would take that for a change like any other. */
+/* What was taken for nothing stays at nodes that are no members until what was done of it there is
+ * undone (catchup.c), or it is void by its number: without the intent the next start would take
+ * that for a change like any other. */
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);

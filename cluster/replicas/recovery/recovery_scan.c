@@ -20,7 +20,8 @@ static gboolean found_equal(gconstpointer a, gconstpointer b) {
 }
 
 void qfs_recovery_init_rows(QfsRecovery *r) {
-  r->records = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
+  r->records =
+      g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
   r->winners = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
   r->chunks = g_hash_table_new_full(found_hash, found_equal, g_free, NULL);
 }
@@ -30,11 +31,13 @@ void qfs_recovery_init_rows(QfsRecovery *r) {
 void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record) {
   QfsRecord *known = g_hash_table_lookup(r->records, record->key);
   const int order = qfs_record_compare(record, known);
-  if (order > 0 || (order == 0 && record->seq > known->seq)) /* the same version by its latest number */
+  /* the same version by its latest number */
+  if (order > 0 || (order == 0 && record->seq > known->seq))
     g_hash_table_replace(r->records, record->key, qfs_record_ref(record));
 }
 
-/* Two keys may name one object: what a rename left of the former name may have come to light again. */
+/* Two keys may name one object: what a rename left of the former name may have come to light
+ * again. */
 static void note_winner(QfsRecovery *r, QfsRecord *record) {
   if (qfs_object_is_none(record->object))
     return;
@@ -87,7 +90,8 @@ static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
   qfs_recovery_scan_intents(c, peer);
 }
 
-static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq, const QfsChunk *after) {
+static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
+                        const QfsChunk *after) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
   message->after_seq = after_seq;
   message->limit = SCAN_LIMIT;
@@ -119,7 +123,8 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   scan_chunks(c, peer, c->recovery->from, NULL);
 }
 
-void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq, const char *after) {
+void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
+                               const char *after) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
   message->after_seq = after_seq;
   message->key = g_strdup(after);
@@ -161,7 +166,8 @@ static void write_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
 
 static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
-  /* Intents are removed next: a power failure must not take one half of what they say after that. */
+  /* Intents are removed next: a power failure must not take one half of what they say after
+   * that. */
   message->durable = g_hash_table_size(c->recovery->intents) > 0;
   message->records = qfs_records_new();
   QfsRecord *copy = qfs_record_copy(record);
@@ -172,7 +178,8 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   g_ptr_array_add(message->records, copy);
   guint64 hash = qfs_key_hash(record->key);
   c->recovery->in_flight++;
-  qfs_write_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL, write_complete, NULL)
+  qfs_write_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
+                  write_complete, NULL)
       ->recovery = TRUE;
 }
 
@@ -193,8 +200,8 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   const QfsRecord *winner = g_hash_table_lookup(c->recovery->winners, &copy->object);
   message->durable = qfs_record_is_away(winner);
   g_ptr_array_add(message->chunks, copy);
-  qfs_write_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
-                   write_complete, NULL)
+  qfs_write_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0),
+                  NULL, write_complete, NULL)
       ->recovery = TRUE;
 }
 
@@ -202,7 +209,8 @@ static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   QfsRecovery *r = c->recovery;
   const QfsRecord *winner = g_hash_table_lookup(r->winners, &found->id.object);
   QfsNodeSet at = found->at & qfs_peers_alive(c);
-  /* Also what is at all holders: the record that follows goes to nodes that become holders before all is settled. */
+  /* Also what is at all holders: the record that follows goes to nodes that become holders before
+   * all is settled. */
   if (winner == NULL || !qfs_record_owns(winner, found->id.version) || at == 0)
     return;
   QfsPeer *peer = &c->peer[__builtin_ctzll(at) + 1];
@@ -220,7 +228,8 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
   }
   while (r->in_flight < WRITE_WINDOW && r->next_chunk < r->todo_chunks->len)
     write_chunk(c, r->todo_chunks->pdata[r->next_chunk++]);
-  /* Chunks have smaller numbers than the record that names them, also here: recovery relies on it. */
+  /* Chunks have smaller numbers than the record that names them, also here: recovery relies on
+   * it. */
   if (r->next_chunk < r->todo_chunks->len || (r->next_record == 0 && r->in_flight > 0))
     return;
   if (BROKEN(recovery_completes_nothing))

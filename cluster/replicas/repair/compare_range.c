@@ -1,9 +1,11 @@
-/* compare_range.c - one range of rows, of records or of the names of chunk rows: do all that have to hold them?
+/* compare_range.c - one range of rows, of records or of the names of chunk rows: do all that have
+ * to hold them?
  *
- * One node tells where the range ends; then every in-sync node sums up what it has up to there and what is settled, by
- * the set of nodes that has to hold it. Holders whose sums differ list their rows of the range. Each key that differs is
- * looked at again under its lock (repair.c). Of chunk rows more is there than anybody needs, at some nodes longer than at
- * others. So all nodes are asked for the records of the objects in question: of the rows of an index that are in such a
+ * One node tells where the range ends; then every in-sync node sums up what it has up to there and
+ * what is settled, by the set of nodes that has to hold it. Holders whose sums differ list their
+ * rows of the range. Each key that differs is looked at again under its lock (repair.c). Of chunk
+ * rows more is there than anybody needs, at some nodes longer than at others. So all nodes are
+ * asked for the records of the objects in question: of the rows of an index that are in such a
  * record's spans the newest counts, and one that some holder lacks is given to it (repair_chunk.c).
  *
  * Traffic makes sums differ, but nothing is changed for that.
@@ -15,24 +17,32 @@
 /* Others may hold more rows of a range than the one that chose its end. */
 #define OTHERS_LIMIT 8000
 
-typedef enum { STAGE_FIRST, STAGE_OTHERS, STAGE_ALL, STAGE_LIST, STAGE_RECORDS, STAGE_ORPHANS } Stage;
+typedef enum {
+  STAGE_FIRST,
+  STAGE_OTHERS,
+  STAGE_ALL,
+  STAGE_LIST,
+  STAGE_RECORDS,
+  STAGE_ORPHANS
+} Stage;
 
 struct QfsScrubRange {
   guint64 id;
-  QfsScrubPass pass;         /* RECORDS or CHUNKS */
-  gboolean verify;           /* data of records is read, too */
-  GHashTable *children;      /* directory -> QfsRecord, one of what is in it; NULL: they are not looked for */
+  QfsScrubPass pass; /* RECORDS or CHUNKS */
+  gboolean verify;   /* data of records is read, too */
+  /* directory -> QfsRecord, one of what is in it; NULL: they are not looked for */
+  GHashTable *children;
   Stage stage;
-  QfsScrubPlace at, until;   /* after, up to; until: none: to the last */
+  QfsScrubPlace at, until; /* after, up to; until: none: to the last */
   QfsNodeSet nodes;
-  guint first;               /* node that chooses the end */
+  guint first; /* node that chooses the end */
   guint waiting;
-  QfsNodeSet short_of;       /* nodes that did not get to the end */
+  QfsNodeSet short_of;                /* nodes that did not get to the end */
   GPtrArray *sums[QFS_NODES_MAX + 1]; /* QfsDigest by node */
-  GArray *differing;         /* QfsNodeSet: holders whose sums differ */
+  GArray *differing;                  /* QfsNodeSet: holders whose sums differ */
   QfsNodeSet listing;
-  GArray *rows;              /* Row, chunk rows that the ones listing have, in order */
-  GPtrArray *records;        /* that name the objects of rows that some lack */
+  GArray *rows;       /* Row, chunk rows that the ones listing have, in order */
+  GPtrArray *records; /* that name the objects of rows that some lack */
 };
 
 /* A chunk row by name. */
@@ -154,8 +164,8 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&s->until.chunk));
 }
 
-/* What has greater numbers may be on its way to others. A record of before this life is not: the start gave all that counted
- * to all holders. */
+/* What has greater numbers may be on its way to others. A record of before this life is not: the
+ * start gave all that counted to all holders. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
   return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_leaves_out_earlier_lives)
              ? MAX(c->settled, QFS_SEQ(c->first_epoch, 0))
@@ -184,7 +194,8 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
 /* Keys of the listed rows that are not the same at every holder. */
 static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
   g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal); /* key -> QfsDigest */
-  g_autoptr(GHashTable) times = g_hash_table_new(g_str_hash, g_str_equal); /* key -> holders that agree */
+  /* key -> holders that agree */
+  g_autoptr(GHashTable) times = g_hash_table_new(g_str_hash, g_str_equal);
   const guint n = qfs_set_size(s->listing & s->nodes);
   g_autoptr(GPtrArray) keys = g_ptr_array_new(); /* in the order in which they were met */
   for (guint node = 1; node <= QFS_NODES_MAX; node++)
@@ -196,8 +207,9 @@ static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
         g_ptr_array_add(keys, row->key);
       }
       if (first == NULL || first->digest == row->digest)
-        g_hash_table_insert(times, row->key,
-                            GUINT_TO_POINTER(GPOINTER_TO_UINT(g_hash_table_lookup(times, row->key)) + 1));
+        g_hash_table_insert(
+            times, row->key,
+            GUINT_TO_POINTER(GPOINTER_TO_UINT(g_hash_table_lookup(times, row->key)) + 1));
     }
   for (guint i = 0; i < keys->len; i++) {
     if (GPOINTER_TO_UINT(g_hash_table_lookup(times, keys->pdata[i])) == n)
@@ -260,8 +272,9 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
 
 static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
   for (guint from = 0, to; from < s->rows->len; from = to) {
-    for (to = from + 1; to < s->rows->len && qfs_chunk_same_group(&g_array_index(s->rows, Row, from).name,
-                                                                   &g_array_index(s->rows, Row, to).name);)
+    for (to = from + 1;
+         to < s->rows->len && qfs_chunk_same_group(&g_array_index(s->rows, Row, from).name,
+                                                   &g_array_index(s->rows, Row, to).name);)
       to++;
     repair_group(c, s, from, to);
   }
@@ -275,7 +288,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
-    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index)) /* others' may be leftovers */
+    /* others' may be leftovers */
+    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index))
       g_ptr_array_add(s->records, qfs_record_ref(record));
   }
   if (--s->waiting == 0)
@@ -289,7 +303,8 @@ static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
   for (guint i = 0; i < s->rows->len; i++) {
     const Row *row = &g_array_index(s->rows, Row, i);
     const QfsChunk *last = objects->len > 0 ? objects->pdata[objects->len - 1] : NULL;
-    if (is_lacking(c, s, row) && (last == NULL || !qfs_object_equal(last->object, row->name.object)))
+    if (is_lacking(c, s, row) &&
+        (last == NULL || !qfs_object_equal(last->object, row->name.object)))
       g_ptr_array_add(objects, qfs_chunk_copy(&row->name));
   }
   if (objects->len == 0) {
@@ -310,7 +325,8 @@ static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
 
 /* ---- the course ---- */
 
-void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPlace *at, guint rows) {
+void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPlace *at,
+                           guint rows) {
   clear_sums(s);
   clear_places(s);
   s->at.key = g_strdup(at->key);

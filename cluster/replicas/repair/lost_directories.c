@@ -1,11 +1,12 @@
 /* lost_directories.c - directories that were lost, while something in them was not.
  *
- * A directory's record has other holders than what is in it. When all of them were evicted nobody knows its name any more, but
- * what is in it has its number. Only a loss leaves such orphans: a directory is removed when it is empty, and nothing is made in
- * one that is absent. So a directory of that number is made in "lost+found", and called by it.
+ * A directory's record has other holders than what is in it. When all of them were evicted nobody
+ * knows its name any more, but what is in it has its number. Only a loss leaves such orphans: a
+ * directory is removed when it is empty, and nothing is made in one that is absent. So a directory
+ * of that number is made in "lost+found", and called by it.
  *
- * That is an ordinary creation. With the lock of its name it looks once more whether something is in it
- * (QFS_CREATE_NOT_EMPTY): what users remove meanwhile comes before that, or after.
+ * That is an ordinary creation. With the lock of its name it looks once more whether something is
+ * in it (QFS_CREATE_NOT_EMPTY): what users remove meanwhile comes before that, or after.
  */
 #include "cluster/replicas/coordinator_private.h"
 
@@ -14,8 +15,8 @@
 #define LOST_AND_FOUND "lost+found"
 
 typedef struct {
-  guint left;            /* directories still to be answered for */
-  gboolean failed;       /* some could not be looked at, or not be made, for now */
+  guint left;      /* directories still to be answered for */
+  gboolean failed; /* some could not be looked at, or not be made, for now */
   QfsOrphansDone done;
   gpointer data;
 } Search;
@@ -23,7 +24,7 @@ typedef struct {
 typedef struct {
   Search *search;
   guint64 number;
-  QfsAttr attr;          /* of what is in it */
+  QfsAttr attr; /* of what is in it */
 } Lost;
 
 static void answered(QfsCoordinator *c, Search *search) {
@@ -40,7 +41,8 @@ static void over(QfsCoordinator *c, Lost *lost, QfsStatus status) {
   answered(c, search);
 }
 
-static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint flags, QfsOwnDone made) {
+static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint flags,
+                 QfsOwnDone made) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
   const gint64 now_ns = c->env->wall_ms(c->env) * 1000000;
   g_free(key);
@@ -64,7 +66,8 @@ static void directory_made(QfsCoordinator *c, const QfsRequest *request, gpointe
   if (status == QFS_OK) {
     c->stat.remade_directories++;
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "a directory was lost, and something in it was not: that is in " LOST_AND_FOUND "/%" G_GUINT64_FORMAT " now",
+            "a directory was lost, and something in it was not: that is in " LOST_AND_FOUND
+            "/%" G_GUINT64_FORMAT " now",
             lost->number);
     if (c->config.watch != NULL)
       c->config.watch(request->key, c->config.watch_data);
@@ -83,7 +86,8 @@ static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer da
   if (status == QFS_OK && c->config.watch != NULL)
     c->config.watch(request->key, c->config.watch_data);
   g_autofree char *name = g_strdup_printf("%" G_GUINT64_FORMAT, lost->number);
-  make(c, lost, qfs_key_in(place->number, name), lost->number, QFS_CREATE_NOT_EMPTY, directory_made);
+  make(c, lost, qfs_key_in(place->number, name), lost->number, QFS_CREATE_NOT_EMPTY,
+       directory_made);
 }
 
 static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
@@ -93,7 +97,8 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
     over(c, data, status);
 }
 
-void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done, gpointer data) {
+void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
+                        gpointer data) {
   Search *search = g_new(Search, 1);
   *search = (Search){.left = 1, .done = done, .data = data};
   GHashTableIter iter;

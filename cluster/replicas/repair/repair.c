@@ -1,26 +1,31 @@
-/* repair.c - one key is made the same at all its holders: rows that do not match their checksum, and differences.
+/* repair.c - one key is made the same at all its holders: rows that do not match their checksum,
+ * and differences.
  *
- * Under the key's lock, so that no write of it is planned meanwhile, the in-sync holders are asked what they hold.
- * What should be there is decided by what they answer:
+ * Under the key's lock, so that no write of it is planned meanwhile, the in-sync holders are asked
+ * what they hold. What should be there is decided by what they answer:
  *
- *   - what was written since the settled mark is on its way to all of them, or was recovered: the newest one wins;
- *   - below the mark every holder has had it on stable storage. The newest version wins that is not lacked by
- *     more than half of the holders; a row that can't be read counts as one that does not lack it, for something
- *     is stored there. So neither a row that was lost nor one that came back out of nothing spreads.
+ *   - what was written since the settled mark is on its way to all of them, or was recovered: the
+ *     newest one wins;
+ *   - below the mark every holder has had it on stable storage. The newest version wins that is not
+ *     lacked by more than half of the holders; a row that can't be read counts as one that does not
+ *     lack it, for something is stored there. So neither a row that was lost nor one that came back
+ *     out of nothing spreads.
  *
- * Then every holder is brought to that. A bad row is replaced only if it is still the one that was looked at
- * (storage/sqlite/bad_row.c); older rows are replaced by the usual rule; what more than half lack goes. All that is
- * durable before it counts: the settled mark promises it already.
+ * Then every holder is brought to that. A bad row is replaced only if it is still the one that was
+ * looked at (storage/sqlite/bad_row.c); older rows are replaced by the usual rule; what more than
+ * half lack goes. All that is durable before it counts: the settled mark promises it already.
  *
- * Who meets a bad row goes on elsewhere, or begins again; a row for which there is no good copy stays as it is,
- * and its reader gets an error, for what it says is not known to be superseded. A catch-up, and whoever else has to read all
- * rows, must go on: it waits until each holder has answered or is given up. Then the newest copy counts that is at a node which
- * is not read: one that holds the key only since another holder left, or a holder that is catching up, perhaps the very one
- * that waits for the row. Without such a copy the record goes; for chunks see repair_chunk.c.
- * Too many bad rows at a node, and it is rebuilt as a whole, if the others have all that it has.
+ * Who meets a bad row goes on elsewhere, or begins again; a row for which there is no good copy
+ * stays as it is, and its reader gets an error, for what it says is not known to be superseded. A
+ * catch-up, and whoever else has to read all rows, must go on: it waits until each holder has
+ * answered or is given up. Then the newest copy counts that is at a node which is not read: one
+ * that holds the key only since another holder left, or a holder that is catching up, perhaps the
+ * very one that waits for the row. Without such a copy the record goes; for chunks see
+ * repair_chunk.c. Too many bad rows at a node, and it is rebuilt as a whole, if the others have all
+ * that it has.
  */
-#include "cluster/replicas/requests/directories.h"
 #include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/requests/directories.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -31,7 +36,8 @@
 #define BAD_ROWS_MAX 1000
 #define RETRY_FIRST_US (20 * 1000)
 #define RETRY_MAX_US (1000 * 1000)
-/* What has no good copy is looked at again so often, and catch-ups wait for a record that may return with its node. */
+/* What has no good copy is looked at again so often, and catch-ups wait for a record that may
+ * return with its node. */
 #define LOST_PAUSE_US (1000 * 1000)
 /* Not more of it is remembered. */
 #define LOST_MAX 1000
@@ -39,15 +45,15 @@
 typedef struct {
   gboolean bad;
   guint64 print;
-  QfsRecord *record;     /* NULL: no row */
+  QfsRecord *record; /* NULL: no row */
 } Found;
 
 typedef struct {
-  QfsRepair *repair;         /* NULL: it is over */
+  QfsRepair *repair; /* NULL: it is over */
   guint64 epoch;
   QfsNodeSet holders, asked, changed;
   guint left;
-  gboolean needed;       /* something can't go on before: nodes that are not read were asked, too */
+  gboolean needed; /* something can't go on before: nodes that are not read were asked, too */
   gboolean failed;
   Found at[QFS_NODES_MAX + 1];
 } Work;
@@ -74,14 +80,16 @@ void qfs_repairs_clear(QfsCoordinator *c) {
 
 /* Have the others all that this node has? Else it is not given up for some rows. */
 static gboolean is_dispensable(const QfsCoordinator *c, const QfsPeer *peer) {
-  return BROKEN(last_holder_fails) || qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(peer->index));
+  return BROKEN(last_holder_fails) ||
+         qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(peer->index));
 }
 
-/* Who may have a copy, though some are not read: nodes that hold the key only since another holder left, and holders that are
- * catching up. */
+/* Who may have a copy, though some are not read: nodes that hold the key only since another holder
+ * left, and holders that are catching up. */
 static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
   const QfsNodeSet stand_ins = qfs_holders(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
-  const QfsNodeSet owners = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
+  const QfsNodeSet owners =
+      qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
   return BROKEN(mend_asks_readable_alone) ? 0 : stand_ins | owners;
 }
 
@@ -128,15 +136,16 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
   return readable;
 }
 
-/* The newest copy at nodes that are not read (borrowed); NULL: there is none. What a node that is catching up wrote last may
- * never have been acknowledged, and does not count. */
+/* The newest copy at nodes that are not read (borrowed); NULL: there is none. What a node that is
+ * catching up wrote last may never have been acknowledged, and does not count. */
 static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
   QfsRecord *newest = NULL;
   for (QfsNodeSet rest = work->asked & ~work->holders; rest != 0; rest &= rest - 1) {
     const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsRecord *record = work->at[peer->index].record;
-    gboolean counts = record != NULL && (peer->state == PEER_TRUSTED || record->seq <= qfs_catchup_from(c, peer) ||
-                                         BROKEN(mend_takes_unacknowledged));
+    gboolean counts = record != NULL &&
+                      (peer->state == PEER_TRUSTED || record->seq <= qfs_catchup_from(c, peer) ||
+                       BROKEN(mend_takes_unacknowledged));
     if (counts && qfs_record_compare(record, newest) > 0)
       newest = record;
   }
@@ -245,7 +254,8 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *winner = NULL;
   if (op->request == NULL)
     return;
-  if (work->failed || work->epoch != c->view.epoch || !may_repair(c, op) || key->newest != key->acked) {
+  if (work->failed || work->epoch != c->view.epoch || !may_repair(c, op) ||
+      key->newest != key->acked) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
@@ -319,7 +329,8 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
 
 /* What needs the row waits, or its node fails, if the others have all that it has. */
 static void give_up(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
-  for (QfsNodeSet rest = repair->key != NULL ? repair->needed & qfs_peers_alive(c) : 0; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = repair->key != NULL ? repair->needed & qfs_peers_alive(c) : 0; rest != 0;
+       rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     if (is_dispensable(c, peer))
       qfs_peer_fail(c, peer, reason, TRUE);
@@ -332,7 +343,9 @@ static void tell_lost(QfsCoordinator *c, const char *path, gpointer what) {
   qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no good copy of %s is left", path, (const char *)what);
 }
 
-static const char *file_of(const QfsRepair *repair) { return repair->key != NULL ? repair->key : repair->file; }
+static const char *file_of(const QfsRepair *repair) {
+  return repair->key != NULL ? repair->key : repair->file;
+}
 
 static gboolean is_lost_file(const GQueue *repairs, const char *file) {
   for (const GList *link = repairs->head; link != NULL; link = link->next)
@@ -346,7 +359,9 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   char *what = repair->key != NULL ? "its record" : "some of its data";
   if (!repair->lost) {
     c->stat.lost_rows++;
-    if (!is_lost_file(&c->repair.lost, file_of(repair)) && !is_lost_file(&c->repair.queue, file_of(repair))) /* one line for each file */
+    /* one line for each file */
+    if (!is_lost_file(&c->repair.lost, file_of(repair)) &&
+        !is_lost_file(&c->repair.queue, file_of(repair)))
       qfs_key_find_path(c, file_of(repair), tell_lost, what);
   }
   give_up(c, repair, "no good copy of a record is left");
@@ -384,10 +399,12 @@ void qfs_repairs_look_again(QfsCoordinator *c, const char *key) {
   }
 }
 
-static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files, const GQueue *repairs) {
+static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files,
+                     const GQueue *repairs) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (repair->lost && file_of(repair) != NULL && g_hash_table_add(seen, (gpointer)file_of(repair)))
+    if (repair->lost && file_of(repair) != NULL &&
+        g_hash_table_add(seen, (gpointer)file_of(repair)))
       g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
   }
 }
@@ -408,16 +425,20 @@ void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
   /* What is wrong at a node that is gone is found again when it is back. */
   if (is_lost) {
     keep_lost(c, repair);
-  } else if (status == QFS_OK || status == QFS_IO || (!repair->lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
+  } else if (status == QFS_OK || status == QFS_IO ||
+             (!repair->lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
     g_queue_remove(&c->repair.queue, repair);
     repair_free(repair);
   } else {
-    repair->at_us = c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(repair->tries, 6), RETRY_MAX_US);
+    repair->at_us =
+        c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(repair->tries, 6), RETRY_MAX_US);
     repair->tries++;
     qfs_wake_at(c, repair->at_us);
   }
   qfs_waiters_resume(c, &c->repair.waiters);
-  if (waited_for) /* also if the row was found to be good: it may have been repaired before the refusal was heard of */
+  /* also if the row was found to be good: it may have been repaired before the refusal was heard
+   * of */
+  if (waited_for)
     qfs_writes_dispatch(c);
 }
 
@@ -448,8 +469,8 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair_step(c, op);
 }
 
-/* A row that was found bad while its key's lock is waited for: who has the lock may wait for the row. TRUE: one is begun
- * anew, without the lock. */
+/* A row that was found bad while its key's lock is waited for: who has the lock may wait for the
+ * row. TRUE: one is begun anew, without the lock. */
 static gboolean gives_up_lock(QfsCoordinator *c) {
   for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     QfsRepair *repair = link->data;
@@ -471,8 +492,8 @@ gboolean qfs_repairs_records(const QfsCoordinator *c) {
 
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
-  if (g_queue_is_empty(&c->repair.queue) || gives_up_lock(c) || !qfs_can_write(c) || c->view_dirty || c->closing ||
-      c->tombstone_gc.run != NULL)
+  if (g_queue_is_empty(&c->repair.queue) || gives_up_lock(c) || !qfs_can_write(c) ||
+      c->view_dirty || c->closing || c->tombstone_gc.run != NULL)
     return;
   gint64 now_us = c->env->now_us(c->env);
   for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
@@ -519,16 +540,18 @@ static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
 static gboolean is_told(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
   for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (repair->key == NULL && (repair->told & node) != 0 && qfs_object_equal(repair->chunk.object, bad->chunk.object))
+    if (repair->key == NULL && (repair->told & node) != 0 &&
+        qfs_object_equal(repair->chunk.object, bad->chunk.object))
       return TRUE;
   }
   return FALSE;
 }
 
 void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
-                      const char *reason) {
+                        const char *reason) {
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
-  /* Where too few are in sync, those who catch up are waited for, and they for this row: the others must do. */
+  /* Where too few are in sync, those who catch up are waited for, and they for this row: the others
+   * must do. */
   gboolean urgent = needed && !qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED));
   if (c->recovery != NULL || !c->serving || urgent ||
       (peer->bad_rows >= BAD_ROWS_MAX && is_dispensable(c, peer))) {
@@ -542,7 +565,8 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, 
       c->stat.bad_chunks++;
     else
       c->stat.bad_records++;
-    if (!repair->lost && !is_told(&c->repair.queue, bad, bit) && !is_told(&c->repair.lost, bad, bit))
+    if (!repair->lost && !is_told(&c->repair.queue, bad, bit) &&
+        !is_told(&c->repair.lost, bad, bit))
       qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
     repair->told |= bit;
   }

@@ -1,17 +1,17 @@
-/* repair_chunk.c - one chunk row that does not match its checksum, or that some holder has lost: replaced by another
- * holder's.
+/* repair_chunk.c - one chunk row that does not match its checksum, or that some holder has lost:
+ * replaced by another holder's.
  *
- * A row never changes: object, index and version name it for good. So no lock is needed, and any copy that matches its
- * checksum is the right one. A bad row that no other holder has goes, if nothing is on its way to them: nobody was
- * promised it; unless a record is known to have it.
+ * A row never changes: object, index and version name it for good. So no lock is needed, and any
+ * copy that matches its checksum is the right one. A bad row that no other holder has goes, if
+ * nothing is on its way to them: nobody was promised it; unless a record is known to have it.
  *
- * Is there no good copy, the row stays, and who reads it gets an error. What has to read all rows, such as a node's catch-up,
- * must go on: for it the row becomes a lost one (replica.h), which is copied as such. A good copy that returns later takes its
- * place.
+ * Is there no good copy, the row stays, and who reads it gets an error. What has to read all rows,
+ * such as a node's catch-up, must go on: for it the row becomes a lost one (replica.h), which is
+ * copied as such. A good copy that returns later takes its place.
  *
- * Is a missing one given back that has been replaced since it was looked for, it is hidden by the newer one, and
- * garbage (chunk_gc.c). No other version comes to read it: its number is in spans of this object, and objects that are
- * gone never return.
+ * Is a missing one given back that has been replaced since it was looked for, it is hidden by the
+ * newer one, and garbage (chunk_gc.c). No other version comes to read it: its number is in spans of
+ * this object, and objects that are gone never return.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -28,8 +28,8 @@ typedef struct {
   QfsNodeSet holders, asked;
   guint left;
   gboolean failed;
-  gboolean lost;         /* ... and none is left */
-  QfsChunk *copy;        /* NULL: no good one was found */
+  gboolean lost;  /* ... and none is left */
+  QfsChunk *copy; /* NULL: no good one was found */
   Found at[QFS_NODES_MAX + 1];
 } Work;
 
@@ -49,7 +49,8 @@ static gboolean may_repair(QfsCoordinator *c) {
 /* Is every row that anybody was promised at all holders? */
 static gboolean is_at_rest(QfsCoordinator *c, const Work *work) {
   const QfsObject *object = qfs_object_find(c, work->repair->chunk.object);
-  return qfs_is_settled(c) && (object == NULL || object->writes->len == 0) && c->chunks.open_writes == 0;
+  return qfs_is_settled(c) && (object == NULL || object->writes->len == 0) &&
+         c->chunks.open_writes == 0;
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -64,7 +65,8 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 }
 
 static gboolean is_missing(const Work *work, guint node) {
-  return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks && qfs_set_has(work->holders, node);
+  return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks &&
+         qfs_set_has(work->holders, node);
 }
 
 static void fix(QfsCoordinator *c, Work *work) {
@@ -80,7 +82,8 @@ static void fix(QfsCoordinator *c, Work *work) {
     message->durable = TRUE;
     message->force = work->lost;
     message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, qfs_chunk_copy(work->copy != NULL ? work->copy : &work->repair->chunk));
+    g_ptr_array_add(message->chunks,
+                    qfs_chunk_copy(work->copy != NULL ? work->copy : &work->repair->chunk));
     work->left++;
     qfs_rpc_send(c, &c->peer[node], message, fixed, work);
   }

@@ -1,9 +1,10 @@
-/* repair_from_memory.c - a bad record of a key about which something is under way: replaced by the newest acknowledged version,
- * which is in memory.
+/* repair_from_memory.c - a bad record of a key about which something is under way: replaced by the
+ * newest acknowledged version, which is in memory.
  *
- * The key's lock is not waited for (repair.c), nor what is in flight: a write can't be compared with a bad row, the node
- * refuses it, and where a write quorum needs that node the write waits for the row. What is in flight goes to the node after that;
- * also what it had acknowledged of it, for the row that is replaced may have been that.
+ * The key's lock is not waited for (repair.c), nor what is in flight: a write can't be compared
+ * with a bad row, the node refuses it, and where a write quorum needs that node the write waits for
+ * the row. What is in flight goes to the node after that; also what it had acknowledged of it, for
+ * the row that is replaced may have been that.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -24,7 +25,8 @@ typedef struct {
 } Work;
 
 gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair) {
-  const QfsKey *key = repair->key != NULL && repair->reported != 0 ? qfs_key_find(c, repair->key) : NULL;
+  const QfsKey *key =
+      repair->key != NULL && repair->reported != 0 ? qfs_key_find(c, repair->key) : NULL;
   return key != NULL && key->have_base && !BROKEN(mend_waits_for_writes);
 }
 
@@ -34,7 +36,8 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
     repair->reported &= ~work->asked;
     repair->subjects &= ~work->asked;
     if ((repair->subjects & qfs_peers_alive(c)) != 0)
-      status = QFS_NO_QUORUM; /* these differ, or so it seemed: looked at when nothing is under way */
+      /* these differ, or so it seemed: looked at when nothing is under way */
+      status = QFS_NO_QUORUM;
   }
   qfs_key_bump(c, work->key->hash);
   qfs_repair_over(c, repair, status);
@@ -61,7 +64,8 @@ static void repair_at(QfsCoordinator *c, Work *work, guint node) {
   message->print = work->at[node].print;
   message->durable = TRUE;
   message->records = qfs_records_new();
-  if (key->acked != NULL && (qfs_placement_holders(key->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0)
+  if (key->acked != NULL &&
+      (qfs_placement_holders(key->hash, c->view.in_sync | bit, qfs_replicas(c)) & bit) != 0)
     g_ptr_array_add(message->records, qfs_record_ref(key->acked));
   qfs_writes_lost_row(c, key, node);
   work->left++;
@@ -69,8 +73,8 @@ static void repair_at(QfsCoordinator *c, Work *work, guint node) {
 }
 
 static void all_inspected(QfsCoordinator *c, Work *work) {
-  if (work->failed || work->epoch != c->view.epoch || !qfs_can_write(c) || c->view_dirty || c->closing ||
-      c->tombstone_gc.run != NULL || qfs_is_blocked(c, work->key->hash)) {
+  if (work->failed || work->epoch != c->view.epoch || !qfs_can_write(c) || c->view_dirty ||
+      c->closing || c->tombstone_gc.run != NULL || qfs_is_blocked(c, work->key->hash)) {
     over(c, work, QFS_NO_QUORUM);
     return;
   }

@@ -1,18 +1,20 @@
 /* scrub.c - anti-entropy: do all holders of every key hold the same?
  *
- * A run goes through the rows in steps, in the order in which nodes keep them: first records are compared, range by
- * range, then the names of chunk rows (compare_range.c). Rows that do not match their checksum are told beside the sums.
- * Then a scrub has each node read all its chunk rows.
+ * A run goes through the rows in steps, in the order in which nodes keep them: first records are
+ * compared, range by range, then the names of chunk rows (compare_range.c). Rows that do not match
+ * their checksum are told beside the sums. Then a scrub has each node read all its chunk rows.
  *
- *   repair   compares the versions of all keys and the names of all chunk rows; reads what is before the data of each row
+ *   repair   compares the versions of all keys and the names of all chunk rows; reads what is
+ *            before the data of each row
  *   scrub    the same, and reads and verifies every byte
  *
- * Both make directories anew that were lost while something in them was not (lost_directories.c); so does the first run after an
- * eviction.
+ * Both make directories anew that were lost while something in them was not (lost_directories.c);
+ * so does the first run after an eviction.
  *
- * A run takes place while the in-sync nodes are all there and hold everything (waits_for). It begins by command; by schedule
- * (a scrub); and after a node has come back (a repair). Those that nobody waits for leave pauses, longer ones
- * while there is traffic. When the view changes the run goes on from where it was.
+ * A run takes place while the in-sync nodes are all there and hold everything (waits_for). It
+ * begins by command; by schedule (a scrub); and after a node has come back (a repair). Those that
+ * nobody waits for leave pauses, longer ones while there is traffic. When the view changes the run
+ * goes on from where it was.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -35,7 +37,7 @@ struct QfsScrub {
   guint64 id;
   guint64 epoch;
   gboolean verify, fast;
-  Stage stage;               /* WAITING: for answers */
+  Stage stage; /* WAITING: for answers */
   QfsScrubPlace at;
   gint64 next_us;
 };
@@ -82,7 +84,9 @@ const char *qfs_scrub_reason(const QfsCoordinator *c) {
   return c->scrub != NULL || c->scrub_state.forced ? waits_for(c) : NULL;
 }
 
-static gboolean may_run(const QfsCoordinator *c) { return !c->closing && waits_for(c) == NULL; }
+static gboolean may_run(const QfsCoordinator *c) {
+  return !c->closing && waits_for(c) == NULL;
+}
 
 guint qfs_scrub_progress(const QfsCoordinator *c) {
   guint64 total = 0;
@@ -98,8 +102,9 @@ void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
   for (guint i = 0; reply->bad_rows != NULL && i < reply->bad_rows->len; i++) {
     const QfsBadRow *bad = g_ptr_array_index(reply->bad_rows, i);
     g_autofree char *reason =
-        bad->is_chunk ? g_strdup("a chunk does not match its checksum")
-                      : g_strdup_printf("the record of key \"%s\" does not match its checksum", bad->key);
+        bad->is_chunk
+            ? g_strdup("a chunk does not match its checksum")
+            : g_strdup_printf("the record of key \"%s\" does not match its checksum", bad->key);
     qfs_repair_bad_row(c, peer, bad, FALSE, reason);
   }
 }
@@ -194,7 +199,8 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->last_ms = c->env->wall_ms(c->env);
   state->last_verified = s->verify;
   state->last_bad = c->stat.bad_records + c->stat.bad_chunks - state->bad_before;
-  state->last_repaired = c->stat.repaired_records + c->stat.repaired_chunks - state->repaired_before;
+  state->last_repaired =
+      c->stat.repaired_records + c->stat.repaired_chunks - state->repaired_before;
   state->last_lost = c->repair.lost.length;
   state->runs++;
   if (s->verify) {
@@ -207,7 +213,8 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
             "%s: %" G_GUINT64_FORMAT " bad rows found, %" G_GUINT64_FORMAT " rows mended",
             s->verify ? "scrub" : "repair", state->last_bad, state->last_repaired);
   if (c->stat.remade_directories > state->remade_told)
-    qfs_log(c, G_LOG_LEVEL_WARNING, "%" G_GUINT64_FORMAT " lost directories were made anew: look at their owners and modes",
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "%" G_GUINT64_FORMAT " lost directories were made anew: look at their owners and modes",
             c->stat.remade_directories - state->remade_told);
   state->remade_told = c->stat.remade_directories;
   state->lost = FALSE;
@@ -280,7 +287,8 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
   step(c);
 }
 
-/* Until the first one by schedule. The period goes on from life to life, or who is restarted daily would never see its end. */
+/* Until the first one by schedule. The period goes on from life to life, or who is restarted daily
+ * would never see its end. */
 static gint64 first_wait_s(const QfsCoordinator *c) {
   const gint64 period_s = c->config.scrub_period_s, last_ms = c->scrub_state.scrubbed_ms;
   if (BROKEN(scrub_period_restarts))
@@ -316,7 +324,8 @@ void qfs_scrub_consider(QfsCoordinator *c) {
     qfs_wake_at(c, state->at_us);
   if ((!state->forced && !state->due && !state->compare && !state->resumes) || !may_run(c))
     return;
-  gboolean verify = state->forced ? state->forced_verify : state->due || (state->resumes && state->verifying);
+  gboolean verify =
+      state->forced ? state->forced_verify : state->due || (state->resumes && state->verifying);
   if (!state->forced)
     state->due = state->due && !verify;
   scrub_start(c, verify, state->forced);

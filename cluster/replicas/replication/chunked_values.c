@@ -1,18 +1,20 @@
-/* chunked_values.c - chunked values: which nodes have which chunks, who still reads them, what is garbage.
+/* chunked_values.c - chunked values: which nodes have which chunks, who still reads them, what is
+ * garbage.
  *
- * Chunk rows carry the number of the write that brought them, and a read of a version takes, of the rows
- * that its spans have (storage/record/spans.h), the newest; so an overwritten chunk stays readable for the old
- * version until it is discarded, which happens only when the version that replaced it is settled (else a
- * power failure could bring the old record back without its chunks) and nobody pins the object. Rows that no
- * record has harm nobody: chunk_gc.c finds those that no garbage entry knows of.
+ * Chunk rows carry the number of the write that brought them, and a read of a version takes, of the
+ * rows that its spans have (storage/record/spans.h), the newest; so an overwritten chunk stays
+ * readable for the old version until it is discarded, which happens only when the version that
+ * replaced it is settled (else a power failure could bring the old record back without its chunks)
+ * and nobody pins the object. Rows that no record has harm nobody: chunk_gc.c finds those that no
+ * garbage entry knows of.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 typedef struct {
   guint64 seq;
-  guint64 round;      /* of settling that began when the operation was at all holders; 0: not yet */
-  guint64 intent;     /* or 0 */
+  guint64 round;  /* of settling that began when the operation was at all holders; 0: not yet */
+  guint64 intent; /* or 0 */
   QfsDiscard discard;
   QfsObjectId id;
   GPtrArray *chunks;
@@ -109,11 +111,13 @@ static void chunks_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
   g_free(cf);
 }
 
-static void chunks_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) { g_free(data); }
+static void chunks_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  g_free(data);
+}
 
 QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
-                                  gboolean durable, gpointer data, QfsWriteDone on_quorum,
-                                  QfsWriteDone on_refused) {
+                                           gboolean durable, gpointer data, QfsWriteDone on_quorum,
+                                           QfsWriteDone on_refused) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, 0);
   message->durable = durable;
   message->chunks = chunks;
@@ -124,8 +128,9 @@ QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GP
   cf->data = data;
   cf->on_quorum = on_quorum;
   cf->on_refused = on_refused;
-  QfsReplicatedWrite *write = qfs_write_start(c, message, &id.placement, 1, FALSE, cf, chunks_quorum,
-                                       chunks_complete, on_refused ? chunks_refused : NULL);
+  QfsReplicatedWrite *write =
+      qfs_write_start(c, message, &id.placement, 1, FALSE, cf, chunks_quorum, chunks_complete,
+                      on_refused ? chunks_refused : NULL);
   qfs_object_add_write(c, write);
   return write;
 }
@@ -177,8 +182,9 @@ gboolean qfs_garbage_has_intents(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Who was lost meanwhile is asked for its intents when it returns. A node that refused keeps its intent, and a
- * later start would roll it forward, though its keys may be deleted and forgotten by then: it is asked again. */
+/* Who was lost meanwhile is asked for its intents when it returns. A node that refused keeps its
+ * intent, and a later start would roll it forward, though its keys may be deleted and forgotten by
+ * then: it is asked again. */
 static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
   c->intents_leaving--;
@@ -220,8 +226,9 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
   }
 }
 
-/* Some holder, perhaps one that has become one since, does not have yet what makes it garbage, and may need it until then.
- * Not by the settled mark: one write that waits for space must not keep all other space from being freed. */
+/* Some holder, perhaps one that has become one since, does not have yet what makes it garbage, and
+ * may need it until then. Not by the settled mark: one write that waits for space must not keep all
+ * other space from being freed. */
 static gboolean is_told(QfsCoordinator *c, const Garbage *garbage) {
   return (qfs_write_is_under_way(c, garbage->seq) && !BROKEN(garbage_before_new_holders)) ||
          (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent));
@@ -267,18 +274,21 @@ void qfs_garbage_collect(QfsCoordinator *c) {
 /* ---- what rows may yet come to light ---- */
 
 guint64 qfs_next_write(QfsCoordinator *c) {
-  /* The view is durable at a majority, so the next life's epoch is greater: no number is given twice. */
+  /* The view is durable at a majority, so the next life's epoch is greater: no number is given
+   * twice. */
   return QFS_SEQ(c->view.epoch, ++c->counter);
 }
 
 void qfs_writes_uncertain(QfsCoordinator *c) {
-  c->chunks.extend_above = QFS_SEQ(c->epoch_seen + 1, 0); /* an epoch's first counter is 1 at least */
+  /* an epoch's first counter is 1 at least */
+  c->chunks.extend_above = QFS_SEQ(c->epoch_seen + 1, 0);
   g_hash_table_remove_all(c->chunks.given_up);
   QFS_ANNOUNCE(chunks_uncertain, c);
 }
 
 void qfs_object_give_up(QfsCoordinator *c, QfsObjectId id, guint64 number) {
-  g_hash_table_replace(c->chunks.given_up, g_memdup2(&id, sizeof id), g_memdup2(&number, sizeof number));
+  g_hash_table_replace(c->chunks.given_up, g_memdup2(&id, sizeof id),
+                       g_memdup2(&number, sizeof number));
   QFS_ANNOUNCE(chunks_uncertain, c);
   QFS_ANNOUNCE(chunks_orphaned, c);
 }
@@ -294,7 +304,9 @@ void qfs_object_stage(QfsCoordinator *c, QfsObjectId id) {
     g_hash_table_add(c->chunks.staged, g_memdup2(&id, sizeof id));
 }
 
-void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id) { g_hash_table_remove(c->chunks.staged, &id); }
+void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id) {
+  g_hash_table_remove(c->chunks.staged, &id);
+}
 
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id) {
   return g_hash_table_contains(c->chunks.staged, &id);

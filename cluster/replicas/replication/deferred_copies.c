@@ -1,6 +1,8 @@
-/* deferred_copies.c - records that are to be copied to a node while what must be there first is on its way (prerequisites.c).
+/* deferred_copies.c - records that are to be copied to a node while what must be there first is on
+ * its way (prerequisites.c).
  *
- * What is sent waits for that (replicated_write.c), and so does what others copy from those who have both already.
+ * What is sent waits for that (replicated_write.c), and so does what others copy from those who
+ * have both already.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

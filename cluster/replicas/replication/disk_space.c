@@ -1,14 +1,17 @@
 /* disk_space.c - writes where disks fill up.
  *
- * A write quorum acknowledge a write, and the others owe it: a node without space for it is asked again until it has some. If nobody
- * can take its place, what it owes would grow with each write, until nothing more can be sent, and a start would wait for it.
+ * A write quorum acknowledge a write, and the others owe it: a node without space for it is asked
+ * again until it has some. If nobody can take its place, what it owes would grow with each write,
+ * until nothing more can be sent, and a start would wait for it.
  *
  * R1. So a write that takes space is sent only if each holder has space for it, or can be replaced.
- * R2. A node can be replaced if nodes on other disks suffice that have space for the write, and for their share of what it holds.
- * R3. A write fails with QFS_NO_SPACE by fresh figures only, and while garbage is being collected it waits, for half its time.
+ * R2. A node can be replaced if nodes on other disks suffice that have space for the write, and for
+ *     their share of what it holds.
+ * R3. A write fails with QFS_NO_SPACE by fresh figures only, and while garbage is being collected
+ *     it waits, for half its time.
  */
-#include "cluster/replicas/node/node.h"
 #include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 
 #define LOOK_US (50 * 1000)

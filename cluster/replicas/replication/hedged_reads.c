@@ -80,7 +80,8 @@ static gint64 quickest_us(const Estimates *estimates, QfsNodeSet among) {
 }
 
 /* The first of `among` in the order of the key's holders, quick ones before slow ones; 0: none. */
-static guint pick_quick(QfsCoordinator *c, guint64 hash, QfsNodeSet among, const Estimates *estimates) {
+static guint pick_quick(QfsCoordinator *c, guint64 hash, QfsNodeSet among,
+                        const Estimates *estimates) {
   const gint64 limit = MAX(QUICK_US, SLOW_FACTOR * quickest_us(estimates, among));
   QfsNodeSet quick = 0;
   for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1)
@@ -147,8 +148,8 @@ static guint ask_nodes(QfsCoordinator *c, QfsAsk *ask, QfsNodeSet all, guint n, 
   return sent;
 }
 
-void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all, QfsNodeSet except,
-             guint need, QfsReadDone done, gpointer data) {
+void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
+             QfsNodeSet except, guint need, QfsReadDone done, gpointer data) {
   gint64 now_us = c->env->now_us(c->env);
   QfsAsk *ask = g_slice_new0(QfsAsk);
   ask->id = ++c->reads.next_ask;
@@ -259,7 +260,8 @@ void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
 
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   gboolean owed = FALSE;
-  for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL; link != NULL && !owed; link = link->next)
+  for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL;
+       link != NULL && !owed; link = link->next)
     owed = qfs_set_has(((const QfsAsk *)link->data)->open, peer->index);
   return owed ? now_us - peer->unread_since_us : 0;
 }

@@ -1,15 +1,17 @@
 /* key_state.c - what is in memory of a key while something about it is under way.
  *
- * A QfsKey lives while an op plans on it or a write of it is not complete. `acked` is then the newest
- * acknowledged version, so gets are answered from memory; ops plan one after another (the plan lock),
- * each on `newest`, and may be in flight together.
+ * A QfsKey lives while an op plans on it or a write of it is not complete. `acked` is then the
+ * newest acknowledged version, so gets are answered from memory; ops plan one after another (the
+ * plan lock), each on `newest`, and may be in flight together.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 #include <string.h>
 
-QfsKey *qfs_key_find(QfsCoordinator *c, const char *key) { return g_hash_table_lookup(c->keys, key); }
+QfsKey *qfs_key_find(QfsCoordinator *c, const char *key) {
+  return g_hash_table_lookup(c->keys, key);
+}
 
 QfsKey *qfs_key_use(QfsCoordinator *c, const char *name) {
   QfsKey *key = qfs_key_find(c, name);
@@ -91,7 +93,8 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
   wake_ack_waiters(c, key);
 }
 
-/* Earlier writes may be on their way still; none of them is part of a batch, which keeps its keys locked. */
+/* Earlier writes may be on their way still; none of them is part of a batch, which keeps its keys
+ * locked. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused) {
   QfsRecord *newest = key->acked;
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
@@ -122,4 +125,6 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
   return c->key_counters[hash % QFS_KEY_COUNTERS];
 }
 
-void qfs_key_bump(QfsCoordinator *c, guint64 hash) { c->key_counters[hash % QFS_KEY_COUNTERS]++; }
+void qfs_key_bump(QfsCoordinator *c, guint64 hash) {
+  c->key_counters[hash % QFS_KEY_COUNTERS]++;
+}

@@ -78,7 +78,8 @@ guint64 *qfs_change_counter(QfsCoordinator *c, const QfsRequest *request) {
   }
 }
 
-static void count_outcome(QfsCoordinator *c, const QfsOp *op, const QfsRequest *request, QfsStatus status) {
+static void count_outcome(QfsCoordinator *c, const QfsOp *op, const QfsRequest *request,
+                          QfsStatus status) {
   const gboolean is_change = op->own_done == NULL && qfs_change_counter(c, request) != NULL;
   if (!is_change && request->type != QFS_REQUEST_SYNC)
     return;
@@ -183,8 +184,7 @@ void qfs_ops_resume(QfsCoordinator *c) {
 
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED) & ~silent;
-  return qfs_set_size(qfs_holders(c, key->hash) & trusted) >=
-             qfs_write_quorum(qfs_replicas(c)) &&
+  return qfs_set_size(qfs_holders(c, key->hash) & trusted) >= qfs_write_quorum(qfs_replicas(c)) &&
          !qfs_is_blocked(c, key->hash);
 }
 
@@ -197,14 +197,16 @@ static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet 
 
 /* It brings next to nothing, and what is on its way may wait for the space that it makes. */
 static gboolean removes(const QfsOp *op) {
-  return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE && !BROKEN(delete_waits_for_room);
+  return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE &&
+         !BROKEN(delete_waits_for_room);
 }
 
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
   if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty) {
     if (keys_have_quorum(c, op, silent)) {
-      if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) && c->writes.under_way.length < QFS_WRITES_MAX)
+      if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
+          c->writes.under_way.length < QFS_WRITES_MAX)
         return TRUE;
       qfs_wake_at(c, c->env->now_us(c->env) + FULL_LOOK_US); /* who is it that we wait for? */
       qfs_op_park_behind_others(c, op);
@@ -223,11 +225,13 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   return FALSE;
 }
 
-/* Whoever operates the store is answered in time: he may want to do something about those who are slow. */
+/* Whoever operates the store is answered in time: he may want to do something about those who are
+ * slow. */
 void qfs_ops_prolong(QfsCoordinator *c, gint64 by_us, gboolean all) {
   GQueue ops = c->ops;
   g_queue_init(&c->ops);
-  for (GList *link = g_queue_pop_head_link(&ops); link != NULL; link = g_queue_pop_head_link(&ops)) {
+  for (GList *link = g_queue_pop_head_link(&ops); link != NULL;
+       link = g_queue_pop_head_link(&ops)) {
     QfsOp *op = link->data;
     if (op->request->type != QFS_REQUEST_NODE && (all || op->waits_its_turn))
       op->deadline_us += by_us;

@@ -1,8 +1,8 @@
 /* op.h - the life of a request in the coordinator: its deadline, its locks, its answer.
  *
  * An op that cannot go on waits in exactly one place: for a lock, an acknowledgement, a node's
- * answer, or parked. Its `step` is called when it may go on. An op is answered at its deadline at the
- * latest, and lives on while something refers to it.
+ * answer, or parked. Its `step` is called when it may go on. An op is answered at its deadline at
+ * the latest, and lives on while something refers to it.
  */
 #pragma once
 
@@ -24,19 +24,19 @@ struct QfsOp {
   gint64 began_us, deadline_us;
   GList link; /* in c->ops, by deadline */
   guint refs;
-  QfsOpStep step;          /* NULL: it never parks or locks */
-  QfsOpStep on_release;    /* gives up what it holds beside keys; or NULL */
-  gboolean sent;           /* something left for a node: the outcome is no longer certain */
-  gboolean dead;           /* answered before anything was sent */
-  gboolean stalled;        /* in c->stalled */
-  gboolean waits_its_turn; /* for other requests of this mount, not for nodes */
+  QfsOpStep step;                 /* NULL: it never parks or locks */
+  QfsOpStep on_release;           /* gives up what it holds beside keys; or NULL */
+  gboolean sent;                  /* something left for a node: the outcome is no longer certain */
+  gboolean dead;                  /* answered before anything was sent */
+  gboolean stalled;               /* in c->stalled */
+  gboolean waits_its_turn;        /* for other requests of this mount, not for nodes */
   QfsKey *keys[QFS_TXN_KEYS_MAX]; /* in use; in the order of locking */
   guint n_keys;
   struct {
     guint asked;      /* nodes whose figures are awaited */
     gint64 again_us;  /* not asked again before */
     gboolean is_last; /* if there is no space by the figures asked for last, there is none */
-  } space;             /* disk_space.c */
+  } space;            /* disk_space.c */
   guint64 reserved;   /* bytes of the store's size: quota.h */
 
   /* For the code that serves the request. */

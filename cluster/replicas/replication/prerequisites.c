@@ -1,9 +1,10 @@
 /* prerequisites.c - what a node must have before it is given a record.
  *
- * Its chunks: after a loss of power the record may be all that is left of a value, and would be spread with holes. And the
- * intents of earlier batches that changed its key: the record may be all that is left of what the batch did, or of what was
- * written over that, and the other parts would not be rolled forward. Both as far as they are not settled; what is at all who
- * are to have it is retained until then, and sent again when others are to have it (replicated_write.c).
+ * Its chunks: after a loss of power the record may be all that is left of a value, and would be
+ * spread with holes. And the intents of earlier batches that changed its key: the record may be all
+ * that is left of what the batch did, or of what was written over that, and the other parts would
+ * not be rolled forward. Both as far as they are not settled; what is at all who are to have it is
+ * retained until then, and sent again when others are to have it (replicated_write.c).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -38,14 +39,17 @@ static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
 
 QfsNodeSet qfs_prerequisites_missing(QfsCoordinator *c, const QfsRecord *record) {
   const QfsNodeSet lack = qfs_prerequisite_chunks_missing(c, record->object, record->seq);
-  return c->writes.intents->len == 0 ? lack : lack | lack_intents(c, qfs_key_hash(record->key), record->seq);
+  return c->writes.intents->len == 0
+             ? lack
+             : lack | lack_intents(c, qfs_key_hash(record->key), record->seq);
 }
 
 static gboolean is_part_of(const QfsReplicatedWrite *write, const QfsReplicatedWrite *intent) {
   return write->message->type == QFS_MESSAGE_COMMIT && write->message->id == intent->seq;
 }
 
-/* Later versions of what is obsolete: a node that has these takes no record any more whose chunks it will not get. */
+/* Later versions of what is obsolete: a node that has these takes no record any more whose chunks
+ * it will not get. */
 static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   QfsNodeSet lack = 0;
   for (GList *link = c->writes.under_way.tail; link != NULL; link = link->prev) {
@@ -69,7 +73,8 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
   for (guint i = 0; records != NULL && i < records->len; i++)
     lack |= BROKEN(record_before_chunks)
                 ? 0
-                : qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object, write->seq);
+                : qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object,
+                                                  write->seq);
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     if (is_part_of(write, intent)) /* it goes to the same nodes */

@@ -20,7 +20,9 @@ guint64 qfs_quota_used(const QfsCoordinator *c) {
 }
 
 guint64 qfs_quota_lacks(const QfsCoordinator *c) {
-  return c->quota.refused != 0 && qfs_quota_used(c) + c->quota.refused > c->config.size_max ? c->quota.refused : 0;
+  return c->quota.refused != 0 && qfs_quota_used(c) + c->quota.refused > c->config.size_max
+             ? c->quota.refused
+             : 0;
 }
 
 static void begin(QfsCoordinator *c) {
@@ -29,7 +31,8 @@ static void begin(QfsCoordinator *c) {
 }
 
 gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write) {
-  const guint64 former = qfs_record_value_bytes(write->base), now = qfs_record_value_bytes(write->record);
+  const guint64 former = qfs_record_value_bytes(write->base),
+                now = qfs_record_value_bytes(write->record);
   qfs_quota_release(c, op);
   if (c->config.size_max == 0 || now <= former)
     return TRUE;
@@ -58,10 +61,12 @@ void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord
 }
 
 void qfs_quota_settled(QfsCoordinator *c) {
-  const gboolean is_still = g_queue_is_empty(&c->writes.under_way) && c->settle.n_issued == c->settle.n_issued_at_start;
+  const gboolean is_still =
+      g_queue_is_empty(&c->writes.under_way) && c->settle.n_issued == c->settle.n_issued_at_start;
   /* Who is away has copies that the others lack. */
   const gboolean is_complete = (c->view.base & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
-  const gboolean is_in_place = c->rebalance.run == NULL && !qfs_rebalance_is_due(c) && c->strays.run == NULL && !qfs_strays_are_due(c);
+  const gboolean is_in_place = c->rebalance.run == NULL && !qfs_rebalance_is_due(c) &&
+                               c->strays.run == NULL && !qfs_strays_are_due(c);
   if (is_still && is_complete && is_in_place) {
     c->quota.used = counted_by_nodes(c);
     c->quota.is_known = TRUE;

@@ -1,19 +1,21 @@
-/* read_chunks.c - the chunks of a version, read at one holder; where it has no row, a second one is asked.
+/* read_chunks.c - the chunks of a version, read at one holder; where it has no row, a second one is
+ * asked.
  *
- * An index without a row reads as zeros: a hole. But a row may also be missing where it should be, lost or hidden by a
- * damaged page. So, like the absence of a record, a hole is confirmed by a second holder, if another one can answer.
- * A row that only the second has is the right one, and the first gets it (repair_chunk.c) if the version is still the
- * newest of its key: its rows are not replaced before a later one is acknowledged.
+ * An index without a row reads as zeros: a hole. But a row may also be missing where it should be,
+ * lost or hidden by a damaged page. So, like the absence of a record, a hole is confirmed by a
+ * second holder, if another one can answer. A row that only the second has is the right one, and
+ * the first gets it (repair_chunk.c) if the version is still the newest of its key: its rows are
+ * not replaced before a later one is acknowledged.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 typedef struct {
   QfsRecord *record;
-  QfsRead *first;          /* what was found until now */
-  QfsNodeSet not_at;       /* nodes not to be asked any more */
+  QfsRead *first;    /* what was found until now */
+  QfsNodeSet not_at; /* nodes not to be asked any more */
   guint answers;
-  GPtrArray *missing;      /* QfsChunk without data: rows that only a later node had */
+  GPtrArray *missing; /* QfsChunk without data: rows that only a later node had */
   QfsReadDone done;
   gpointer data;
 } ChunkRead;
@@ -109,7 +111,8 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
     take_answer(cr, read);
   else
     qfs_read_failed(c, id.placement, read);
-  QfsNodeSet nodes = qfs_object_readable(c, id, qfs_record_newest_write(cr->record)) & ~qfs_peers_mute(c);
+  QfsNodeSet nodes =
+      qfs_object_readable(c, id, qfs_record_newest_write(cr->record)) & ~qfs_peers_mute(c);
   if (cr->answers < (BROKEN(hole_not_confirmed) ? 1 : 2) && has_holes(cr->first) &&
       (nodes & ~cr->not_at) != 0) {
     const QfsRead what = question(cr, cr->first->index, cr->first->count);
@@ -121,11 +124,12 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
   over(c, cr, cr->first);
 }
 
-void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count, QfsNodeSet nodes,
-                     QfsNodeSet bad_at, QfsReadDone done, gpointer data) {
+void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count,
+                     QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data) {
   ChunkRead *cr = g_new0(ChunkRead, 1);
   cr->record = qfs_record_ref(record);
-  cr->not_at = (nodes & ~bad_at) != 0 ? bad_at : 0; /* when all were met they may have been repaired */
+  /* when all were met they may have been repaired */
+  cr->not_at = (nodes & ~bad_at) != 0 ? bad_at : 0;
   cr->missing = qfs_chunks_new();
   cr->done = done;
   cr->data = data;

@@ -1,9 +1,10 @@
 /* read_record.c - the newest acknowledged record of a key: the get path.
  *
- * From memory when something about the key is in flight, else from one in-sync node. The key's counter is
- * read before and compared after: if anything was sent or forgotten meanwhile the read is done again
- * (C3). An absent row is confirmed by a second holder, because a damaged page can hide a row. When no
- * node holds the key for certain, a majority of the holders of every set since the in-sync set was whole is asked.
+ * From memory when something about the key is in flight, else from one in-sync node. The key's
+ * counter is read before and compared after: if anything was sent or forgotten meanwhile the read
+ * is done again (C3). An absent row is confirmed by a second holder, because a damaged page can
+ * hide a row. When no node holds the key for certain, a majority of the holders of every set since
+ * the in-sync set was whole is asked.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -12,11 +13,11 @@ typedef struct {
   GRefString *key;
   guint64 hash;
   guint64 counter;
-  QfsNodeSet absent_at;    /* nodes that said there is no row */
-  QfsNodeSet failed;       /* nodes not to be asked again */
+  QfsNodeSet absent_at; /* nodes that said there is no row */
+  QfsNodeSet failed;    /* nodes not to be asked again */
   guint tries;
-  gboolean base;           /* what is known from the last time will do */
-  gboolean any;            /* also what may never have been acknowledged */
+  gboolean base; /* what is known from the last time will do */
+  gboolean any;  /* also what may never have been acknowledged */
   QfsFetchDone done;
   gpointer data;
   /* majority read */
@@ -36,8 +37,8 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
   g_slice_free(Fetch, fetch);
 }
 
-/* Nobody can tell for certain now. A catch-up, which alone wants `any`, does not wait: its node may be the one that all wait
- * for. */
+/* Nobody can tell for certain now. A catch-up, which alone wants `any`, does not wait: its node may
+ * be the one that all wait for. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
       !qfs_wait_while_held_up(c, fetch_again, fetch))
@@ -72,7 +73,8 @@ gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read) {
     return TRUE;
   }
   if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED)
-    qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed", read->corrupt);
+    qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed",
+                  read->corrupt);
   return TRUE;
 }
 
@@ -96,7 +98,8 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     return;
   }
   if (read->record != NULL && read->record->seq > c->settled && !fetch->any) {
-    /* Perhaps recovered and never acknowledged: too few are left to make it so before it is shown. */
+    /* Perhaps recovered and never acknowledged: too few are left to make it so before it is
+     * shown. */
     QfsNodeSet holders = qfs_holders(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
     if (qfs_set_size(holders) < qfs_write_quorum(qfs_replicas(c))) {
       fetch_unknown(c, fetch);
@@ -115,10 +118,11 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 
 /* ---- majority read ---- */
 
-/* Is what was found the newest? Of every set from the one on that it was written under, enough holders must have answered
- * to meet any write quorum of them. What was written before is older (C2); rows from before the phase prove nothing, they may be
- * leftovers of an earlier time as stand-in; but what the start found that the phase began with is the newest that was
- * acknowledged, or newer. */
+/* Is what was found the newest? Of every set from the one on that it was written under, enough
+ * holders must have answered to meet any write quorum of them. What was written before is older
+ * (C2); rows from before the phase prove nothing, they may be leftovers of an earlier time as
+ * stand-in; but what the start found that the phase began with is the newest that was acknowledged,
+ * or newer. */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
       fetch->best->seq <= (fetch->any && !BROKEN(catchup_forgets_what_start_found)
@@ -142,13 +146,15 @@ static void written_back(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer 
 
 static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   const QfsKey *key = qfs_key_find(c, fetch->key);
-  const gboolean is_changing = key != NULL && (key->have_base || !fetch->any); /* else somebody only asks for it, too */
+  /* else somebody only asks for it, too */
+  const gboolean is_changing = key != NULL && (key->have_base || !fetch->any);
   if (is_changing || !majority_is_enough(c, fetch)) {
     fetch_unknown(c, fetch);
     return;
   }
   if (!qfs_can_write(c)) {
-    /* Nothing about the key is in flight and the phase is all this coordinator's: it was acknowledged. */
+    /* Nothing about the key is in flight and the phase is all this coordinator's: it was
+     * acknowledged. */
     fetch_end(c, fetch, QFS_OK, fetch->best);
     return;
   }
@@ -234,8 +240,8 @@ static void fetch_again(QfsCoordinator *c, gpointer data) {
   fetch_step(c, fetch);
 }
 
-static void fetch_start(QfsCoordinator *c, const char *key, gboolean any, gboolean base, QfsFetchDone done,
-                        gpointer data) {
+static void fetch_start(QfsCoordinator *c, const char *key, gboolean any, gboolean base,
+                        QfsFetchDone done, gpointer data) {
   Fetch *fetch = g_slice_new0(Fetch);
   fetch->key = g_ref_string_new(key);
   fetch->hash = qfs_key_hash(key);

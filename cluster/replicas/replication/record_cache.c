@@ -1,10 +1,11 @@
-/* record_cache.c - the newest acknowledged versions of keys that were used lately, as a base for writes.
+/* record_cache.c - the newest acknowledged versions of keys that were used lately, as a base for
+ * writes.
  *
- * A write builds on the version before it; programs write the same keys again and again, and all names of a directory
- * ask for its record. An entry is a direct read that may have taken long: it counts like one (C3), while the
- * key's counter and the epoch are what they were when it was made, and where a direct read would be possible now.
- * Only versions that exist: whether a tombstone is still there is the nodes' to say. Gets do not use it:
- * they are to find rows that have gone bad.
+ * A write builds on the version before it; programs write the same keys again and again, and all
+ * names of a directory ask for its record. An entry is a direct read that may have taken long: it
+ * counts like one (C3), while the key's counter and the epoch are what they were when it was made,
+ * and where a direct read would be possible now. Only versions that exist: whether a tombstone is
+ * still there is the nodes' to say. Gets do not use it: they are to find rows that have gone bad.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -29,7 +30,9 @@ void qfs_record_cache_init(QfsCoordinator *c) {
   g_queue_init(&c->record_cache.order);
 }
 
-void qfs_record_cache_clear(QfsCoordinator *c) { g_clear_pointer(&c->record_cache.by_key, g_hash_table_unref); }
+void qfs_record_cache_clear(QfsCoordinator *c) {
+  g_clear_pointer(&c->record_cache.by_key, g_hash_table_unref);
+}
 
 static void drop(QfsCoordinator *c, Cached *recent) {
   c->record_cache.bytes -= recent->size;

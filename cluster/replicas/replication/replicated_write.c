@@ -1,16 +1,18 @@
 /* replicated_write.c - replicated writes on their way: from numbering to "every holder has it".
  *
- * A write is sent to the holders and to those who will hold the key: joining nodes, and the target's holders of a move. Enough acknowledgements of
- * the holders under a durable view make a quorum (C1); when all holders and those have it,
- * it is complete and forgotten. It is never given up while it may have been applied anywhere (C4).
+ * A write is sent to the holders and to those who will hold the key: joining nodes, and the
+ * target's holders of a move. Enough acknowledgements of the holders under a durable view make a
+ * quorum (C1); when all holders and those have it, it is complete and forgotten. It is never given
+ * up while it may have been applied anywhere (C4).
  */
-#include "cluster/replicas/node/node.h"
 #include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 
 #define FULL_RETRY_US (250 * 1000)
 
-/* Who is to have it beside the holders of now: who catches up, and who holds it after the move under way. */
+/* Who is to have it beside the holders of now: who catches up, and who holds it after the move
+ * under way. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
   QfsNodeSet result = BROKEN(resize_flights_to_old_holders) ? 0 : qfs_rebalance_holders(c, hash);
   for (QfsNodeSet rest = BROKEN(joins_after_copying) ? 0 : qfs_peers_in(c, PEER_JOINING); rest != 0;
@@ -22,7 +24,9 @@ static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
   return result;
 }
 
-QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash) { return qfs_holders(c, hash) | joining(c, hash); }
+QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash) {
+  return qfs_holders(c, hash) | joining(c, hash);
+}
 
 QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   QfsNodeSet targets = 0;
@@ -86,8 +90,9 @@ static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, gui
   return message;
 }
 
-/* Nodes whose acknowledgements count. An in-sync node that returned before the in-sync set could do without it is being given what it
- * missed, and may have been emptied before that: a start from now would not believe what it has. */
+/* Nodes whose acknowledgements count. An in-sync node that returned before the in-sync set could do
+ * without it is being given what it missed, and may have been emptied before that: a start from now
+ * would not believe what it has. */
 static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
@@ -115,7 +120,8 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
 }
 
 /* Do full disks leave too few holders of the key for a quorum? */
-static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedWrite *write, guint64 hash) {
+static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedWrite *write,
+                                   guint64 hash) {
   return qfs_set_size(qfs_holders(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
 }
 
@@ -129,8 +135,7 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
     return TRUE;
   const QfsNodeSet done = BROKEN(refused_with_holder) ? write->full | write->acked : write->full;
   return ((!write->tainted && write->acked == 0) || BROKEN(refused_with_holder)) &&
-         write->outstanding == 0 && write->full != 0 &&
-         (qfs_write_targets(c, write) & ~done) == 0;
+         write->outstanding == 0 && write->full != 0 && (qfs_write_targets(c, write) & ~done) == 0;
 }
 
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
@@ -150,7 +155,8 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
     qfs_missed_note(c, write);
-    write->full = 0; /* of nodes that are no holders now; if they become some, they are asked again */
+    /* of nodes that are no holders now; if they become some, they are asked again */
+    write->full = 0;
     if (write->message->chunks != NULL)
       qfs_object_remove_write(c, write);
     g_ptr_array_remove(c->writes.intents, write);
@@ -197,7 +203,8 @@ static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
 }
 
 /* A late answer of a node that had ceased to be a holder when the write completed. */
-static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit, const QfsMessage *reply) {
+static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit,
+                      const QfsMessage *reply) {
   QfsReplicatedWrite *write = retained_find(c, sent->seq);
   if (write == NULL || write->round != sent->round)
     return;
@@ -229,7 +236,8 @@ static void send_obsolete(QfsCoordinator *c, guint64 seq) {
     if (write->obsolete && write->seq < seq)
       write_send(c, write);
   }
-  for (const GList *link = c->writes.retained.head; link != NULL && !c->writes.has_obsolete; link = link->next)
+  for (const GList *link = c->writes.retained.head; link != NULL && !c->writes.has_obsolete;
+       link = link->next)
     c->writes.has_obsolete = ((const QfsReplicatedWrite *)link->data)->obsolete;
 }
 
@@ -244,12 +252,14 @@ static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
 static gboolean can_do_without(const QfsCoordinator *c, guint node) {
   const QfsNodeSet others = ~QFS_NODE_BIT(node);
   const QfsNodeSet in_sync = c->recovery != NULL ? c->view.in_sync : qfs_peers_in(c, PEER_TRUSTED);
-  return qfs_view_allows(c, in_sync & others) && qfs_view_has_majority(c, qfs_peers_alive(c) & others);
+  return qfs_view_allows(c, in_sync & others) &&
+         qfs_view_has_majority(c, qfs_peers_alive(c) & others);
 }
 
-/* A full disk is one node's matter: where the holders that are left are too few for a quorum the node is given up at once, and
- * others take its place. */
-static gboolean give_up_in_the_way(QfsCoordinator *c, const QfsReplicatedWrite *write, QfsPeer *peer) {
+/* A full disk is one node's matter: where the holders that are left are too few for a quorum the
+ * node is given up at once, and others take its place. */
+static gboolean give_up_in_the_way(QfsCoordinator *c, const QfsReplicatedWrite *write,
+                                   QfsPeer *peer) {
   gboolean in_the_way = FALSE;
   for (guint i = 0; i < write->n_hashes && !write->quorum; i++)
     in_the_way |= is_stopped_by_full(c, write, write->hashes[i]);
@@ -313,13 +323,15 @@ static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write) {
 }
 
 QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
-                            guint n_hashes, gboolean split, gpointer data, QfsWriteDone on_quorum,
-                            QfsWriteDone on_complete, QfsWriteDone on_refused) {
+                                    guint n_hashes, gboolean split, gpointer data,
+                                    QfsWriteDone on_quorum, QfsWriteDone on_complete,
+                                    QfsWriteDone on_refused) {
   g_assert(c->view_stable && n_hashes > 0);
   QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
   write->seq = c->last_seq;
   write->message = message;
-  for (guint i = 0; message->records != NULL && i < message->records->len; i++) /* intents carry earlier ones */
+  /* intents carry earlier ones */
+  for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
              message->type == QFS_MESSAGE_INTENT || BROKEN(recovery_old_numbers));
   write->n_hashes = n_hashes;
@@ -345,11 +357,12 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   return write;
 }
 
-/* A node that has no space for what others have applied: asked again until it has some. If it misses an
- * acknowledged write for long it is given up, as long as the others can do without it. A start, for which everybody waits,
- * goes on without it at once. TRUE: one was given up. */
+/* A node that has no space for what others have applied: asked again until it has some. If it
+ * misses an acknowledged write for long it is given up, as long as the others can do without it. A
+ * start, for which everybody waits, goes on without it at once. TRUE: one was given up. */
 static gboolean give_up_full(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
-  const gboolean is_late = write->quorum && now_us - write->full_since_us > (gint64)c->config.timeout_ms * 1000;
+  const gboolean is_late =
+      write->quorum && now_us - write->full_since_us > (gint64)c->config.timeout_ms * 1000;
   if (!is_late && (c->recovery == NULL || BROKEN(full_node_holds_up_start)))
     return FALSE;
   for (QfsNodeSet full = write->full; full != 0; full &= full - 1) {
@@ -417,10 +430,12 @@ static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (write->message->chunks != NULL)
     qfs_object_add_write(c, write); /* records that name them wait for them once more */
   if (write->message->type == QFS_MESSAGE_INTENT)
-    g_ptr_array_add(c->writes.intents, write); /* so do parts of it, and what is written over them */
+    /* so do parts of it, and what is written over them */
+    g_ptr_array_add(c->writes.intents, write);
 }
 
-/* Which parts of a split write a node must have depends on the in-sync set: what it acknowledged was for the old one. */
+/* Which parts of a split write a node must have depends on the in-sync set: what it acknowledged
+ * was for the old one. */
 static void new_round(GQueue *writes) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
@@ -432,8 +447,9 @@ static void new_round(GQueue *writes) {
   }
 }
 
-/* Chunks and intents that are complete but not settled go to a new joiner too, before any record that waits for them
- * (prerequisites.c): after a power failure it may be the only one that still has that. */
+/* Chunks and intents that are complete but not settled go to a new joiner too, before any record
+ * that waits for them (prerequisites.c): after a power failure it may be the only one that still
+ * has that. */
 void qfs_writes_join(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
@@ -446,8 +462,8 @@ void qfs_writes_join(QfsCoordinator *c) {
   qfs_writes_dispatch(c);
 }
 
-/* Requests to nodes that are no holders any more are not repeated under epochs to come: rows that were taken away from such a
- * node (remove_strays.c) would come back. Refused as stale they end. */
+/* Requests to nodes that are no holders any more are not repeated under epochs to come: rows that
+ * were taken away from such a node (remove_strays.c) would come back. Refused as stale they end. */
 static void leave_in_their_epoch(QfsCoordinator *c) {
   for (guint i = 1; c->env->lossy && i <= c->n_peers; i++)
     for (const GList *link = c->peer[i].rpcs.head; link != NULL; link = link->next) {
@@ -458,13 +474,14 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
       const QfsReplicatedWrite *write = write_find(c, sent->seq);
       if (write == NULL)
         write = retained_find(c, sent->seq);
-      if (write == NULL || write->round != sent->round || !qfs_set_has(qfs_write_targets(c, write), i))
+      if (write == NULL || write->round != sent->round ||
+          !qfs_set_has(qfs_write_targets(c, write), i))
         rpc->message->of_epoch = !BROKEN(repeated_to_former_holders);
     }
 }
 
-/* Settled means: at all K holders of now. What is complete under the old in-sync set but not settled goes to the
- * holders that the new in-sync set brought. */
+/* Settled means: at all K holders of now. What is complete under the old in-sync set but not
+ * settled goes to the holders that the new in-sync set brought. */
 void qfs_writes_revive(QfsCoordinator *c) {
   new_round(&c->writes.under_way);
   new_round(&c->writes.retained);
@@ -507,7 +524,8 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
     if (!write->quorum)
       continue;
-    write->acked |= qfs_write_targets(c, write); /* who becomes a holder later gets the record, and these before it */
+    /* who becomes a holder later gets the record, and these before it */
+    write->acked |= qfs_write_targets(c, write);
     write->full = 0;
     g_array_append_val(seqs, write->seq);
   }
@@ -524,7 +542,8 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
 static void forget(GQueue *writes, QfsNodeSet bit) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    write->tainted |= ((write->acked | write->outstanding) & bit) != 0; /* it may have it when it returns */
+    /* it may have it when it returns */
+    write->tainted |= ((write->acked | write->outstanding) & bit) != 0;
     write->outstanding &= ~bit;
     write->full &= ~bit;
     write->acked &= ~bit; /* it may come back with less than it had acknowledged */

@@ -1,4 +1,5 @@
-/* replicated_write.h - replicated writes on their way to the nodes, and what has to be there before them. */
+/* replicated_write.h - replicated writes on their way to the nodes, and what has to be there before
+ * them. */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
@@ -13,40 +14,45 @@ typedef void (*QfsWriteDone)(QfsCoordinator *c, QfsReplicatedWrite *write, gpoin
 
 struct QfsReplicatedWrite {
   guint64 seq;
-  QfsMessage *message;     /* template; records are cut down to each node's own */
+  QfsMessage *message; /* template; records are cut down to each node's own */
   guint n_hashes;
-  guint64 *hashes;         /* one per record; or one for all that the message carries */
-  gboolean split;          /* node gets only the records it holds (hashes[i] belongs to record i) */
+  guint64 *hashes; /* one per record; or one for all that the message carries */
+  gboolean split;  /* node gets only the records it holds (hashes[i] belongs to record i) */
   QfsNodeSet acked, outstanding, full;
-  gint64 full_since_us;    /* first answer for lack of space; 0: none */
-  gboolean tainted;        /* lack of space does not prove that it was not applied */
+  gint64 full_since_us; /* first answer for lack of space; 0: none */
+  gboolean tainted;     /* lack of space does not prove that it was not applied */
   gboolean quorum;
-  gboolean obsolete;       /* what it names is being discarded: newer versions are known, and a node gets these before */
-  gboolean recovery;       /* complete when all holders have it, though the in-sync set be smaller than a write quorum */
-  guint round;             /* of split writes: answers of an earlier round are for other parts */
+  /* what it names is being discarded: newer versions are known, and a node gets these before */
+  gboolean obsolete;
+  /* complete when all holders have it, though the in-sync set be smaller than a write quorum */
+  gboolean recovery;
+  guint round; /* of split writes: answers of an earlier round are for other parts */
   gsize bytes;
-  QfsWriteDone on_quorum; /* once; NULL after it was called */
+  QfsWriteDone on_quorum;   /* once; NULL after it was called */
   QfsWriteDone on_complete; /* once, when every holder has it; the write is freed afterwards */
-  QfsWriteDone on_refused;  /* no space anywhere, nothing applied; the write is freed afterwards; or NULL */
+  /* no space anywhere, nothing applied; the write is freed afterwards; or NULL */
+  QfsWriteDone on_refused;
   gpointer data;
-  GList link;              /* in c->writes.under_way, by seq */
+  GList link; /* in c->writes.under_way, by seq */
 };
 
 /* Numbers and sends a write; hashes are copied. Must be called only while writes are possible. */
 QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
-                            guint n_hashes, gboolean split, gpointer data, QfsWriteDone on_quorum,
-                            QfsWriteDone on_complete, QfsWriteDone on_refused);
+                                    guint n_hashes, gboolean split, gpointer data,
+                                    QfsWriteDone on_quorum, QfsWriteDone on_complete,
+                                    QfsWriteDone on_refused);
 /* The number of the next write; records and chunks of it carry it. */
 guint64 qfs_next_seq(QfsCoordinator *c);
-void qfs_writes_dispatch(QfsCoordinator *c);          /* after a view change or a new joiner */
+void qfs_writes_dispatch(QfsCoordinator *c); /* after a view change or a new joiner */
 gboolean qfs_write_is_under_way(QfsCoordinator *c, guint64 seq); /* not yet at all holders */
 void qfs_write_forget(QfsCoordinator *c, guint64 seq); /* complete, and not to be sent again */
-/* The object is garbage: who lacks chunks of it, perhaps for want of space, does not get them after they were discarded. */
+/* The object is garbage: who lacks chunks of it, perhaps for want of space, does not get them after
+ * they were discarded. */
 void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id);
 void qfs_writes_tick(QfsCoordinator *c, gint64 now_us);
-void qfs_writes_revive(QfsCoordinator *c);            /* after the in-sync set changed */
-void qfs_writes_join(QfsCoordinator *c);              /* after a node began to join */
-void qfs_writes_settled(QfsCoordinator *c);           /* after the mark moved */
+void qfs_writes_revive(QfsCoordinator *c);                     /* after the in-sync set changed */
+void qfs_writes_join(QfsCoordinator *c);                       /* after a node began to join */
+void qfs_writes_settled(QfsCoordinator *c);                    /* after the mark moved */
 void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer); /* its outstanding bits */
 QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write);
 QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash); /* of what changes the key alone */
@@ -54,8 +60,9 @@ QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash); /* of what changes 
 /* ---- what nodes that are away miss: missed.c ---- */
 
 void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write); /* it is complete */
-void qfs_missed_forget(QfsPeer *peer);                            /* it is in sync, or ends */
-gint64 qfs_missed_count(const QfsPeer *peer); /* keys, QFS_BEHIND_MAX at most; -1: it is not known */
+void qfs_missed_forget(QfsPeer *peer); /* it is in sync, or ends */
+/* keys, QFS_BEHIND_MAX at most; -1: it is not known */
+gint64 qfs_missed_count(const QfsPeer *peer);
 
 /* ---- what must come first: prerequisites.c ---- */
 
@@ -73,7 +80,8 @@ gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id);
 
 /* TRUE: not yet, and it was added to `held`. */
 gboolean qfs_deferred_add(QfsCoordinator *c, GPtrArray *deferred, guint node, QfsRecord *record);
-/* Takes those out that need not wait any more; NULL: none. Then the view is evaluated again when that may have changed. */
+/* Takes those out that need not wait any more; NULL: none. Then the view is evaluated again when
+ * that may have changed. */
 GPtrArray *qfs_deferred_take(QfsCoordinator *c, GPtrArray *deferred, guint node);
 void qfs_deferred_wake(QfsCoordinator *c); /* something has arrived somewhere, or does not come */
 /* For the metrics: the rows of the message are copied to a node. */

@@ -1,26 +1,30 @@
-/* rest.c - the nodes know when everything is settled, so that a start can do without any minority of them.
+/* rest.c - the nodes know when everything is settled, so that a start can do without any minority
+ * of them.
  *
- * A version is acknowledged when a write quorum of its K holders has it, and settled when all have. A start that misses a write quorum of a key
- * can't tell whether they have a version that was acknowledged and not settled: the key is blocked (view.c). Of a store that
- * was at rest it can tell.
+ * A version is acknowledged when a write quorum of its K holders has it, and settled when all have.
+ * A start that misses a write quorum of a key can't tell whether they have a version that was
+ * acknowledged and not settled: the key is blocked (view.c). Of a store that was at rest it can
+ * tell.
  *
- * T1. When everything is settled the in-sync nodes are told so (SYNC): there was no operation above the number `rested` that is
- *     not settled.
- * T2. Before anything after that is acknowledged or shown a majority of the nodes is told (WAKE) that there is something: the
- *     number `woken` of the first operation, which is greater. What is to be durable waits until a majority has that on
- *     stable storage.
- * T3. Both numbers only grow, also from one life to the next. So a start that meets a majority meets the greatest `woken` of
- *     which anything was acknowledged. If somebody there knows a `rested` that is not less, the store was at rest, and who is
- *     missing has nothing that counts and that others do not have.
+ * T1. When everything is settled the in-sync nodes are told so (SYNC): there was no operation above
+ *     the number `rested` that is not settled.
+ * T2. Before anything after that is acknowledged or shown a majority of the nodes is told (WAKE)
+ *     that there is something: the number `woken` of the first operation, which is greater. What is
+ *     to be durable waits until a majority has that on stable storage.
+ * T3. Both numbers only grow, also from one life to the next. So a start that meets a majority
+ *     meets the greatest `woken` of which anything was acknowledged. If somebody there knows a
+ *     `rested` that is not less, the store was at rest, and who is missing has nothing that counts
+ *     and that others do not have.
  * T4. A view brings both numbers: a node whose file is new counts in a majority, too.
  *
- * T5. While disks fill up no rest begins that could not end if one more were full: each node that is left would have to write
- *     down that there is something.
+ * T5. While disks fill up no rest begins that could not end if one more were full: each node that
+ *     is left would have to write down that there is something.
  *
- * The first write after a rest costs one more message to each node, and waits for a majority of the nodes.
+ * The first write after a rest costs one more message to each node, and waits for a majority of the
+ * nodes.
  */
-#include "cluster/replicas/node/node.h"
 #include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 
 #define FULL_RETRY_US (250 * 1000)
@@ -53,7 +57,9 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
 }
 
 void qfs_rest_tell_woken(QfsCoordinator *c, QfsNodeSet nodes) {
-  nodes &= c->rest.awake ? qfs_peers_alive(c) & ~(c->rest.wakes_durably ? c->rest.woken_synced : c->rest.woken_at) : 0;
+  nodes &= c->rest.awake ? qfs_peers_alive(c) &
+                               ~(c->rest.wakes_durably ? c->rest.woken_synced : c->rest.woken_at)
+                         : 0;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_WAKE, peer->index);
@@ -103,7 +109,8 @@ gboolean qfs_rest_begin(QfsCoordinator *c) {
       !qfs_may_rest(c))
     return FALSE;
   c->rest.awake = FALSE;
-  c->rest.rested = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0)); /* above what earlier lives called woken */
+  /* above what earlier lives called woken */
+  c->rest.rested = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
   return TRUE;
 }
 
@@ -123,7 +130,8 @@ static gboolean was_at_rest(const QfsCoordinator *c) {
     woken = MAX(woken, meta->woken);
     rested = MAX(rested, meta->rested);
   }
-  return rested != 0 && rested >= woken && c->view.n_partial_starts == 0 && qfs_view_is_majority(&c->view, present);
+  return rested != 0 && rested >= woken && c->view.n_partial_starts == 0 &&
+         qfs_view_is_majority(&c->view, present);
 }
 
 void qfs_rest_consider_start(QfsCoordinator *c) {

@@ -1,9 +1,9 @@
 /* settle.c - moves the settled mark: in rounds, every in-sync node makes all that it has durable.
  *
- * A round takes the mark m below which every write is complete, asks all in-sync nodes to put everything on
- * stable storage and to remember m, and when all of them have, m is settled (C5). The nodes learn that
- * by the next round, or by one more when it gets quiet. A node's own mark is durable before the settled
- * one is: a file that shows less than the settled mark is an older copy.
+ * A round takes the mark m below which every write is complete, asks all in-sync nodes to put
+ * everything on stable storage and to remember m, and when all of them have, m is settled (C5). The
+ * nodes learn that by the next round, or by one more when it gets quiet. A node's own mark is
+ * durable before the settled one is: a file that shows less than the settled mark is an older copy.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -46,8 +46,8 @@ static void settle_finish(QfsCoordinator *c) {
   if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
       qfs_strays_are_due(c) || c->view.n_unsettled > 1 || c->view.n_partial_starts > 0)
     c->view_dirty = TRUE; /* the list of unsettled sets may shrink */
-  gboolean again =
-      !qfs_is_settled(c) || c->settle.told < c->settled || (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
+  gboolean again = !qfs_is_settled(c) || c->settle.told < c->settled ||
+                   (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
   if (again && c->closing && qfs_is_settled(c))
     qfs_settle_now(c);
   else if (again)
@@ -57,7 +57,8 @@ static void settle_finish(QfsCoordinator *c) {
 
 static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
-  /* Without space for its mark a node has missed nothing: where the others need it, it stays, and the next round asks again. */
+  /* Without space for its mark a node has missed nothing: where the others need it, it stays, and
+   * the next round asks again. */
   if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
     reply = NULL;
   else if (reply != NULL)
@@ -88,12 +89,13 @@ void qfs_settle_now(QfsCoordinator *c) {
     return;
   if (!BROKEN(full_node_keeps_unsettled))
     qfs_peers_leave_full(c);
-  /* All in-sync nodes must take part: wait until the view has dropped who is away. And nobody else may think that it
-   * is of the in-sync set: nodes may remember a proposal that was given up and named them, and the next start may go by it;
-   * then a mark that moved without them makes them look like older copies. */
+  /* All in-sync nodes must take part: wait until the view has dropped who is away. And nobody else
+   * may think that it is of the in-sync set: nodes may remember a proposal that was given up and
+   * named them, and the next start may go by it; then a mark that moved without them makes them
+   * look like older copies. */
   QfsNodeSet members = c->view.in_sync;
-  if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL || c->blocked ||
-      (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
+  if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
+      c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
     qfs_settle_dirty(c);
     return;
   }
@@ -158,7 +160,8 @@ void qfs_ceiling_raise(QfsCoordinator *c) {
     return;
   c->raising_ceiling = TRUE;
   Raise *raise = g_new0(Raise, 1);
-  raise->ceiling = qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
+  raise->ceiling =
+      qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
   raise->numbers = c->next_number + QFS_NUMBERS_AHEAD;
   raise->refs = qfs_set_size(alive);
   for (; alive != 0; alive &= alive - 1) {
@@ -176,4 +179,6 @@ guint64 qfs_next_number(QfsCoordinator *c) {
   return c->next_number < c->number_ceiling ? ++c->next_number : 0;
 }
 
-guint64 qfs_coordinator_number(QfsCoordinator *c) { return c->view_known ? qfs_next_number(c) : 0; }
+guint64 qfs_coordinator_number(QfsCoordinator *c) {
+  return c->view_known ? qfs_next_number(c) : 0;
+}

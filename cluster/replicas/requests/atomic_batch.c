@@ -2,15 +2,15 @@
  *
  *   intent on a write quorum of all -> commit on a write quorum of all
  *
- * The intent is the commit point: a holder that has it applies its part when told, and recovery rolls forward every
- * intent that it finds, so after a crash all parts are there or none. Only records move; chunks stay where
- * their object id says.
+ * The intent is the commit point: a holder that has it applies its part when told, and recovery
+ * rolls forward every intent that it finds, so after a crash all parts are there or none. Only
+ * records move; chunks stay where their object id says.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 
-/* Of a file that is linked again and again each intent carries all links that are not settled: with more than this it is
- * time to settle them. */
+/* Of a file that is linked again and again each intent carries all links that are not settled: with
+ * more than this it is time to settle them. */
 #define CARRIED_MAX 32
 
 /* Also the keys that the rule has not read are in memory while the batch is under way. */
@@ -29,7 +29,9 @@ static void committed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer dat
   qfs_commit_acknowledged(((QfsOp *)data)->extra, write->seq);
 }
 
-static void complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) { qfs_op_unref(c, data); }
+static void complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  qfs_op_unref(c, data);
+}
 
 static void commit_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   release_keys(((QfsOp *)data)->extra);
@@ -48,7 +50,8 @@ static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data
     copy->seq = seq;
     g_ptr_array_add(message->records, copy);
   }
-  qfs_write_start(c, message, write->hashes, write->n_hashes, TRUE, qfs_op_ref(data), committed, commit_complete, NULL);
+  qfs_write_start(c, message, write->hashes, write->n_hashes, TRUE, qfs_op_ref(data), committed,
+                  commit_complete, NULL);
 }
 
 static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
@@ -66,8 +69,8 @@ static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data)
 
 typedef struct {
   GPtrArray *records;
-  guint n_own;     /* the first of them */
-  GHashTable *at;  /* key -> its place in `records`, from 1 */
+  guint n_own;    /* the first of them */
+  GHashTable *at; /* key -> its place in `records`, from 1 */
 } Carrier;
 
 static void carrier_note(Carrier *carrier, guint place) {
@@ -100,16 +103,18 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
   }
 }
 
-static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWrite *intent, QfsNodeSet targets) {
+static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWrite *intent,
+                                 QfsNodeSet targets) {
   if (BROKEN(intent_carries_nothing) ||
       (BROKEN(complete_intents_forgotten) && !g_ptr_array_find(c->writes.intents, intent, NULL)))
     return FALSE;
   return (targets & ~intent->acked) != 0;
 }
 
-/* A power failure may take an earlier batch from all who have it, and leave this one, which wrote over a part of it, at
- * a node that was not told of the earlier: rolled forward there, it would bring that part back and not the others. So
- * this intent says them too, by their own numbers, which says in turn what that one carried. */
+/* A power failure may take an earlier batch from all who have it, and leave this one, which wrote
+ * over a part of it, at a node that was not told of the earlier: rolled forward there, it would
+ * bring that part back and not the others. So this intent says them too, by their own numbers,
+ * which says in turn what that one carried. */
 static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet targets) {
   Carrier carrier = {message->records, message->records->len, NULL};
   for (guint i = 0; i < carrier.n_own; i++) {

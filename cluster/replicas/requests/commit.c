@@ -67,7 +67,8 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
 /* Does it replace a longer value, or an empty one, and bring no attributes either? */
 static gboolean frees_space(const QfsTxnWrite *write) {
   const QfsRecord *base = write->base, *record = write->record;
-  return qfs_record_exists(base) && (record->attr.size == 0 || record->attr.size < base->attr.size) &&
+  return qfs_record_exists(base) &&
+         (record->attr.size == 0 || record->attr.size < base->attr.size) &&
          g_bytes_get_size(record->xattrs) <= g_bytes_get_size(base->xattrs);
 }
 
@@ -76,7 +77,8 @@ gboolean qfs_commit_has_space(QfsTransaction *t) {
   if (!qfs_quota_admits(t->c, t->op, write))
     return FALSE;
   return !qfs_record_exists(write->record) || frees_space(write) || t->txn.is_promised ||
-         qfs_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash, g_bytes_get_size(write->record->tail));
+         qfs_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash,
+                       g_bytes_get_size(write->record->tail));
 }
 
 static void record_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
@@ -93,7 +95,8 @@ static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   qfs_op_unref(c, t->op);
 }
 
-/* Every disk that it could have gone to is full. A later write that builds on it may still show it. */
+/* Every disk that it could have gone to is full. A later write that builds on it may still show
+ * it. */
 static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const QfsTransaction *t = op->extra;
@@ -109,12 +112,13 @@ static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
 
 void qfs_commit_record(QfsTransaction *t) {
   QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_APPLY);
-  /* A record whose chunks are stored is not taken back: it takes the reserve, or waits for space. */
+  /* A record whose chunks are stored is not taken back: it takes the reserve, or waits for
+   * space. */
   const gboolean has_chunks = t->chunks.rows != NULL;
   message->is_overdue = has_chunks || t->txn.is_promised;
   message->makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
-  qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op), record_on_quorum,
-                   record_complete, has_chunks ? NULL : record_refused);
+  qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
+                  record_on_quorum, record_complete, has_chunks ? NULL : record_refused);
   qfs_op_unlock_keys(t->c, t->op);
 }
 
@@ -128,12 +132,14 @@ static void confirmed_everywhere(QfsCoordinator *c, QfsReplicatedWrite *write, g
   qfs_op_unref(c, data);
 }
 
-/* A holder may have been lost since the version was acknowledged. Then the version is sent again. */
+/* A holder may have been lost since the version was acknowledged. Then the version is sent
+ * again. */
 void qfs_commit_confirm(QfsTransaction *t) {
   QfsCoordinator *c = t->c;
   const QfsRecord *stored = t->txn.record;
   const guint64 hash = qfs_key_hash(stored->key);
-  if (qfs_set_size(qfs_readable(c, hash) & qfs_holders(c, hash)) >= qfs_write_quorum(qfs_replicas(c)) &&
+  if (qfs_set_size(qfs_readable(c, hash) & qfs_holders(c, hash)) >=
+          qfs_write_quorum(qfs_replicas(c)) &&
       (!t->txn.is_durable || stored->seq <= c->settled)) {
     qfs_commit_answer(t);
     return;
@@ -148,6 +154,7 @@ void qfs_commit_confirm(QfsTransaction *t) {
   qfs_record_unref(t->txn.record);
   t->txn.record = qfs_record_ref(record);
   t->op->sent = TRUE;
-  qfs_write_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere, NULL);
+  qfs_write_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere,
+                  NULL);
   qfs_op_release(c, t->op);
 }

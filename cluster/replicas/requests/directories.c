@@ -7,7 +7,9 @@
 /* Places that are remembered at most; when there are more all are forgotten. */
 #define PLACES_MAX 65536
 
-static gpointer by_number(guint64 number) { return (gpointer)(gsize)number; }
+static gpointer by_number(guint64 number) {
+  return (gpointer)(gsize)number;
+}
 
 void qfs_directories_init(QfsCoordinator *c) {
   c->directories.places = g_hash_table_new_full(NULL, NULL, NULL, g_free);
@@ -25,9 +27,10 @@ void qfs_directories_clear(QfsCoordinator *c) {
 
 typedef struct {
   guint64 number;
-  gboolean is_any;     /* not only a directory */
-  char *place;         /* where it was last; NULL: not known, or not any more */
-  GPtrArray *keys;     /* where some node has it; the last one is asked for next. NULL: nobody was asked yet */
+  gboolean is_any; /* not only a directory */
+  char *place;     /* where it was last; NULL: not known, or not any more */
+  /* where some node has it; the last one is asked for next. NULL: nobody was asked yet */
+  GPtrArray *keys;
   gboolean is_partial; /* others may know more */
   QfsFetchDone done;
   gpointer data;
@@ -54,14 +57,16 @@ static void end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *
 }
 
 static const char *last_place(const QfsCoordinator *c, const Search *search) {
-  return search->number == QFS_ROOT_NUMBER ? "" : g_hash_table_lookup(c->directories.places, by_number(search->number));
+  return search->number == QFS_ROOT_NUMBER
+             ? ""
+             : g_hash_table_lookup(c->directories.places, by_number(search->number));
 }
 
 static gboolean is_wanted(const Search *search, const QfsRecord *record) {
   if (search->number == QFS_ROOT_NUMBER)
     return TRUE;
-  return qfs_record_exists(record) && record->number == search->number && !qfs_record_is_link(record) &&
-         (search->is_any || record->kind == QFS_KIND_DIRECTORY);
+  return qfs_record_exists(record) && record->number == search->number &&
+         !qfs_record_is_link(record) && (search->is_any || record->kind == QFS_KIND_DIRECTORY);
 }
 
 static void next_key(QfsCoordinator *c, Search *search);
@@ -73,12 +78,14 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
     return;
   }
   if (search->place != NULL && g_strcmp0(last_place(c, search), search->place) == 0)
-    g_hash_table_remove(c->directories.places, by_number(search->number)); /* it is not there any more */
+    /* it is not there any more */
+    g_hash_table_remove(c->directories.places, by_number(search->number));
   g_clear_pointer(&search->place, g_free);
   next_key(c, search);
 }
 
-static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean is_partial, gpointer data) {
+static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean is_partial,
+                   gpointer data) {
   Search *search = data;
   if (status != QFS_OK) {
     end(c, search, status, NULL);
@@ -99,7 +106,8 @@ static void go_to_place(QfsCoordinator *c, Search *search) {
     next_key(c, search);
 }
 
-/* A node may not know yet that it was removed or moved: so the holders of each key have the last word. */
+/* A node may not know yet that it was removed or moved: so the holders of each key have the last
+ * word. */
 static void next_key(QfsCoordinator *c, Search *search) {
   if (search->keys == NULL) {
     qfs_list_numbered(c, search->number, listed, search);
@@ -176,7 +184,9 @@ static const char *place_of(guint64 number, gconstpointer places) {
   return g_hash_table_lookup((GHashTable *)places, by_number(number));
 }
 
-char *qfs_key_path(const QfsCoordinator *c, const char *key) { return qfs_key_spell(key, place_of, c->directories.places); }
+char *qfs_key_path(const QfsCoordinator *c, const char *key) {
+  return qfs_key_spell(key, place_of, c->directories.places);
+}
 
 typedef struct {
   char *key;
@@ -206,6 +216,7 @@ static void look_above(QfsCoordinator *c, PathSearch *search) {
 
 void qfs_key_find_path(QfsCoordinator *c, const char *key, QfsPathDone done, gpointer data) {
   PathSearch *search = g_new(PathSearch, 1);
-  *search = (PathSearch){.key = g_strdup(key), .number = qfs_key_dir(key), .done = done, .data = data};
+  *search =
+      (PathSearch){.key = g_strdup(key), .number = qfs_key_dir(key), .done = done, .data = data};
   look_above(c, search);
 }

@@ -1,7 +1,7 @@
 /* op_get.c - GET: a transaction (kv.h) that locks nothing, and sees acknowledged versions only.
  *
- * The rule reads a name, and the file behind it if the name is a hard link. If something happened to
- * the name meanwhile, both are read again.
+ * The rule reads a name, and the file behind it if the name is a hard link. If something happened
+ * to the name meanwhile, both are read again.
  */
 #include "cluster/files/files.h"
 #include "cluster/replicas/coordinator_private.h"

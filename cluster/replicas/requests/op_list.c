@@ -1,9 +1,10 @@
 /* op_list.c - LIST: one page of a directory, merged from enough in-sync nodes to see every key.
  *
- * Any N-K+1 of the base nodes include a holder of every key. Rows whose key has something in flight are
- * replaced by what is acknowledged, both as of the start and as of the end of the page. Tombstones count as rows, and a
- * directory may have had a million of names: as long as the nodes answer, who asked goes on waiting. All lists are in
- * the order of names, and so is what they become.
+ * Any N-K+1 of the base nodes include a holder of every key. Rows whose key has something in flight
+ * are replaced by what is acknowledged, both as of the start and as of the end of the page.
+ * Tombstones count as rows, and a directory may have had a million of names: as long as the nodes
+ * answer, who asked goes on waiting. All lists are in the order of names, and so is what they
+ * become.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -15,21 +16,24 @@
 
 typedef struct {
   char *dir, *after;
-  guint64 number;          /* of a file that is looked for: then names are whole keys; 0: what is in `dir` is listed */
+  /* of a file that is looked for: then names are whole keys; 0: what is in `dir` is listed */
+  guint64 number;
   guint limit;
-  guint reach;             /* rows that are read from a node at once; more and more while they are tombstones */
+  guint reach; /* rows that are read from a node at once; more and more while they are tombstones */
   QfsNodeSet failed;
   guint left, tries;
-  guint64 base_epoch;      /* `left` was reckoned by the base of this view */
+  guint64 base_epoch; /* `left` was reckoned by the base of this view */
   QfsStatus status;
-  gboolean repairing;        /* a bad row was met */
-  gboolean whole;          /* with data and tombstones */
+  gboolean repairing; /* a bad row was met */
+  gboolean whole;     /* with data and tombstones */
   gboolean more;
-  gboolean partial;        /* of a file that is looked for: too few nodes answer to say that there is none */
-  char *cut;               /* smallest last name of the nodes that have more: beyond it is unknown */
-  gsize name_at;           /* where the name begins in a key of the directory */
-  GPtrArray *found;        /* QfsRecord in the order of names, of each the newest; NULL: nothing was asked yet */
-  QfsOp *op;               /* borrowed, of `data`; NULL: none waits for it */
+  /* of a file that is looked for: too few nodes answer to say that there is none */
+  gboolean partial;
+  char *cut;     /* smallest last name of the nodes that have more: beyond it is unknown */
+  gsize name_at; /* where the name begins in a key of the directory */
+  /* QfsRecord in the order of names, of each the newest; NULL: nothing was asked yet */
+  GPtrArray *found;
+  QfsOp *op; /* borrowed, of `data`; NULL: none waits for it */
   QfsListDone done;
   gpointer data;
 } Page;
@@ -44,12 +48,18 @@ static void page_free(Page *page) {
   g_slice_free(Page, page);
 }
 
-static const char *name_in(const Page *page, const char *key) { return key + page->name_at; }
+static const char *name_in(const Page *page, const char *key) {
+  return key + page->name_at;
+}
 
-static const char *name_of(const Page *page, const QfsRecord *record) { return name_in(page, record->key); }
+static const char *name_of(const Page *page, const QfsRecord *record) {
+  return name_in(page, record->key);
+}
 
 /* Which of two lists has the next name: <0 a, >0 b, 0 both. */
-static int next_of(const char *a, const char *b) { return a == NULL ? 1 : b == NULL ? -1 : strcmp(a, b); }
+static int next_of(const char *a, const char *b) {
+  return a == NULL ? 1 : b == NULL ? -1 : strcmp(a, b);
+}
 
 static const char *name_at(const Page *page, const GPtrArray *records, guint i) {
   return i < records->len ? name_of(page, records->pdata[i]) : NULL;
@@ -64,7 +74,8 @@ static QfsRecord *newer(QfsRecord *a, QfsRecord *b) {
 
 /* What a node answered, in the order of names, comes to what was found. Takes the records. */
 static void found(Page *page, GPtrArray *list) {
-  GPtrArray *known = page->found, *both = g_ptr_array_new_full(known->len + list->len, (GDestroyNotify)qfs_record_unref);
+  GPtrArray *known = page->found,
+            *both = g_ptr_array_new_full(known->len + list->len, (GDestroyNotify)qfs_record_unref);
   for (guint i = 0, j = 0; i < known->len || j < list->len;) {
     const int next = next_of(name_at(page, known, i), name_at(page, list, j));
     QfsRecord *a = next <= 0 ? known->pdata[i++] : NULL, *b = next >= 0 ? list->pdata[j++] : NULL;
@@ -76,7 +87,8 @@ static void found(Page *page, GPtrArray *list) {
   page->found = both;
 }
 
-static gint by_name(gconstpointer a, gconstpointer b) { /* keys of one directory, or any where names are whole keys */
+/* keys of one directory, or any where names are whole keys */
+static gint by_name(gconstpointer a, gconstpointer b) {
   return strcmp((*(QfsKey *const *)a)->key, (*(QfsKey *const *)b)->key);
 }
 
@@ -122,23 +134,26 @@ static void find_in_memory(QfsCoordinator *c, Page *page) {
   }
 }
 
-/* Puts what was found into `entries`, up to the cut and as many as are wanted. What is in memory of a key by now decides,
- * whatever was read. TRUE: there is more, within the cut. */
+/* Puts what was found into `entries`, up to the cut and as many as are wanted. What is in memory of
+ * a key by now decides, whatever was read. TRUE: there is more, within the cut. */
 static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
   for (guint i = 0, j = 0; i < page->found->len || j < keys->len;) {
     const QfsKey *key = j < keys->len ? keys->pdata[j] : NULL;
-    const char *in_memory = key != NULL ? name_in(page, key->key) : NULL, *read = name_at(page, page->found, i);
+    const char *in_memory = key != NULL ? name_in(page, key->key) : NULL,
+               *read = name_at(page, page->found, i);
     const int next = next_of(read, in_memory);
     QfsRecord *record = next < 0 ? page->found->pdata[i] : key->acked;
     if (page->cut != NULL && strcmp(next < 0 ? read : in_memory, page->cut) > 0)
       return FALSE;
     i += next <= 0;
     j += next >= 0;
-    if (page->number != 0 && record != NULL && (!qfs_record_exists(record) || record->number != page->number))
+    if (page->number != 0 && record != NULL &&
+        (!qfs_record_exists(record) || record->number != page->number))
       continue;
     if (record != NULL && entries->len == page->limit)
       return TRUE;
-    if (record != NULL && (page->whole || qfs_record_exists(record))) /* tombstones count as places, not as entries */
+    /* tombstones count as places, not as entries */
+    if (record != NULL && (page->whole || qfs_record_exists(record)))
       g_ptr_array_add(entries, qfs_record_ref(record));
   }
   return FALSE;
@@ -146,7 +161,8 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
 
 static void page_end(QfsCoordinator *c, Page *page) {
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
-  g_autoptr(GPtrArray) entries = g_ptr_array_new_full(page->limit, (GDestroyNotify)qfs_record_unref);
+  g_autoptr(GPtrArray) entries =
+      g_ptr_array_new_full(page->limit, (GDestroyNotify)qfs_record_unref);
   const gboolean more = fill(page, keys, entries) || page->cut != NULL;
   if (more && entries->len == 0 && page->cut != NULL) { /* nothing but tombstones so far: go on */
     g_free(page->after);
@@ -183,8 +199,9 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
       QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
       page->repairing = TRUE;
     } else if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED &&
-        qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(read->node)))
-      qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed", read->corrupt);
+               qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(read->node)))
+      qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed",
+                    read->corrupt);
   } else {
     if (page->number != 0)
       g_ptr_array_sort(read->list, by_key);
@@ -202,7 +219,9 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
   page_start(c, page);
 }
 
-static void page_again(QfsCoordinator *c, gpointer data) { page_start(c, data); }
+static void page_again(QfsCoordinator *c, gpointer data) {
+  page_start(c, data);
+}
 
 static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_mute(c);
@@ -222,7 +241,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->partial = page->number != 0 && trusted != 0 && (c->blocked || qfs_set_size(trusted) < need);
   if (page->partial)
     need = MIN(need, qfs_set_size(trusted));
-  if (given_up || (c->blocked && !page->partial) || qfs_set_size(trusted) < need || ++page->tries > 10000) {
+  if (given_up || (c->blocked && !page->partial) || qfs_set_size(trusted) < need ||
+      ++page->tries > 10000) {
     QfsStatus status = page->status == QFS_IO ? QFS_IO : QFS_NO_QUORUM;
     page->done(c, status, NULL, FALSE, page->data);
     page_free(page);
@@ -241,14 +261,15 @@ static void page_start(QfsCoordinator *c, Page *page) {
   qfs_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed, page);
 }
 
-/* A node has K of N names: so many rows of each node make a page, and some more, since they are not spread evenly. */
+/* A node has K of N names: so many rows of each node make a page, and some more, since they are not
+ * spread evenly. */
 static guint first_reach(const QfsCoordinator *c, guint limit) {
   const guint base = MAX(qfs_set_size(c->view.base), 1), replicas = MIN(qfs_replicas(c), base);
   return MIN(limit, limit * replicas / base + limit / 16 + 8);
 }
 
-static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit, gboolean whole,
-                      QfsListDone done, gpointer data) {
+static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
+                      gboolean whole, QfsListDone done, gpointer data) {
   Page *page = g_slice_new0(Page);
   page->op = op;
   page->dir = g_strdup(dir);
@@ -294,11 +315,12 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, NULL);
   op->sent = TRUE; /* nothing to unwind */
   qfs_wake_at(c, op->deadline_us);
-  list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512, FALSE, listed,
-            qfs_op_ref(op));
+  list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512, FALSE,
+            listed, qfs_op_ref(op));
 }
 
-void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done, gpointer data) {
+void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
+                    gpointer data) {
   list_page(c, NULL, dir, after, WHOLE_LIMIT, TRUE, done, data);
 }
 
@@ -316,7 +338,8 @@ static void first_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries
   g_free(empty);
 }
 
-void qfs_list_is_empty(QfsCoordinator *c, QfsOp *op, guint64 dir, QfsEmptyDone done, gpointer data) {
+void qfs_list_is_empty(QfsCoordinator *c, QfsOp *op, guint64 dir, QfsEmptyDone done,
+                       gpointer data) {
   g_autofree char *text = qfs_dir_text(dir);
   Empty *empty = g_new(Empty, 1);
   empty->done = done;

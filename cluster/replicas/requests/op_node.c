@@ -60,20 +60,24 @@ static gboolean is_needed(const QfsCoordinator *c, const QfsPeer *peer) {
 }
 
 static void tell_needed(QfsCoordinator *c, const QfsPeer *peer) {
-  const guint nodes = qfs_view_nodes(c), others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
+  const guint nodes = qfs_view_nodes(c),
+              others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
   if (nodes_returning(c) != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u stays up: without it writes would be refused until nodes are back in sync that are catching up "
+            "node %u stays up: without it writes would be refused until nodes are back in sync "
+            "that are catching up "
             "('crash' closes it all the same)",
             peer->index);
   else
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u stays up: writes need %u of %u nodes, and without it %u would be up ('crash' closes it all the same)",
+            "node %u stays up: writes need %u of %u nodes, and without it %u would be up ('crash' "
+            "closes it all the same)",
             peer->index, nodes / 2 + 1, nodes, others);
 }
 
 /* Of a node that is to go down: may it? Else *out_refused tells whether it stays. */
-static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer, gboolean *out_refused) {
+static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer,
+                         gboolean *out_refused) {
   *out_refused = FALSE;
   gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
   if (is_needed(c, peer)) {
@@ -185,9 +189,9 @@ typedef struct {
   guint n_hashes;
   guint64 hashes[2];
   gboolean everywhere;
-  GArray *lagging;         /* Lagging */
+  GArray *lagging; /* Lagging */
   QfsNodeSet synced, waiting;
-  guint64 epoch;           /* the barriers are for the holders of this one */
+  guint64 epoch; /* the barriers are for the holders of this one */
 } Sync;
 
 static void sync_step(QfsCoordinator *c, QfsOp *op);
@@ -276,7 +280,8 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   note_lagging(c, sync);
   sync->op = qfs_op_ref(op);
   sync->epoch = c->view.epoch;
-  if (c->rest.awake && !qfs_rest_has_ended(c, TRUE)) /* a majority is to know that there is something */
+  /* a majority is to know that there is something */
+  if (c->rest.awake && !qfs_rest_has_ended(c, TRUE))
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
   for (; nodes != 0; nodes &= nodes - 1) {

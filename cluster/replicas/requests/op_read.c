@@ -18,8 +18,8 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
 
 static void read_step(QfsCoordinator *c, QfsOp *op);
 
-/* There is no row where there is one of a newer write: a hole, and the row may be of a write that was never
- * finished; or the value was changed in place since, and its former row trimmed. */
+/* There is no row where there is one of a newer write: a hole, and the row may be of a write that
+ * was never finished; or the value was changed in place since, and its former row trimmed. */
 static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
   QfsOp *op = data;
   QfsRequest *request = op->request;
@@ -50,7 +50,8 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     if (qfs_op_may_read_again(c, op, record->object, read))
       read_step(c, op);
   } else {
-    request->data = qfs_value_join(record, request->offset, request->length, read->chunks, read->count);
+    request->data =
+        qfs_value_join(record, request->offset, request->length, read->chunks, read->count);
     if (read->newer)
       qfs_fetch(c, record->key, hole_compared, qfs_op_ref(op));
     else
@@ -62,7 +63,8 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 /* Who may be asked for the version's chunks now. 0: parked or answered. */
 static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   QfsNodeSet mute = qfs_peers_mute(c);
-  QfsNodeSet nodes = qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
+  QfsNodeSet nodes =
+      qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
   if (nodes == 0 && ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_is_held_up(c)))
     qfs_op_park(c, op); /* the chunks are on their way */
   else if (nodes == 0)
@@ -109,16 +111,21 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
 typedef struct {
   guint64 index;
   guint answers;
-  QfsNodeSet not_at;      /* asked */
-  gboolean found;         /* at `at`, whose row has `length` bytes; else all before `at` was looked at */
+  QfsNodeSet not_at; /* asked */
+  gboolean found;    /* at `at`, whose row has `length` bytes; else all before `at` was looked at */
   guint64 at;
   guint length;
-  gboolean newer; /* in this look or an earlier one, a chunk without a row had one of a newer write */
+  /* in this look or an earlier one, a chunk without a row had one of a newer write */
+  gboolean newer;
 } QfsSeek;
 
-static QfsSeek *seek_of(const QfsOp *op) { return op->extra; }
+static QfsSeek *seek_of(const QfsOp *op) {
+  return op->extra;
+}
 
-static guint64 round_up(guint64 at) { return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN; }
+static guint64 round_up(guint64 at) {
+  return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN;
+}
 
 /* There is nothing of the kind in the chunks. */
 static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean hole) {
@@ -128,9 +135,11 @@ static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean ho
   return hole || at < end ? MIN(at, record->attr.size) : record->attr.size;
 }
 
-/* A chunk that was found to have bytes, or not to be full. FALSE: not what is looked for, at or after the offset. */
+/* A chunk that was found to have bytes, or not to be full. FALSE: not what is looked for, at or
+ * after the offset. */
 static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
-  guint64 start = seek->at * QFS_CHUNK_SIZE, end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
+  guint64 start = seek->at * QFS_CHUNK_SIZE,
+          end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
   gboolean hole = (request->flags & QFS_SEEK_HOLE) != 0;
   *out = MAX(request->offset, hole ? end : start);
   return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->record->tail_offset);
@@ -146,7 +155,8 @@ static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
     qfs_op_finish(c, op, QFS_OK);
 }
 
-/* A row may be lost at one of two holders: bytes are where either has them, a hole is where both have none. */
+/* A row may be lost at one of two holders: bytes are where either has them, a hole is where both
+ * have none. */
 static void seek_merge(QfsOp *op, const QfsRead *read) {
   QfsSeek *seek = seek_of(op);
   gboolean hole = (op->request->flags & QFS_SEEK_HOLE) != 0;
@@ -180,8 +190,9 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   } else {
     op->tries = 0;
     seek_merge(op, read);
-    QfsNodeSet nodes = qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
-                       ~qfs_peers_mute(c);
+    QfsNodeSet nodes =
+        qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
+        ~qfs_peers_mute(c);
     if (seek->answers == 1 && !BROKEN(seek_not_confirmed) && (nodes & ~seek->not_at) != 0)
       seek_ask(c, op);
     else if (seek->found && seek_in_chunk(request, seek, &at))
@@ -206,8 +217,8 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
                         .spans = g_bytes_ref(record->spans)};
   QfsNodeSet except = seek_of(op)->not_at | op->bad_at;
   except = (nodes & ~except) != 0 ? except : seek_of(op)->not_at;
-  qfs_ask(c, &what, record->object.placement, nodes, (nodes & ~except) != 0 ? except : 0, 1, seek_read,
-          qfs_op_ref(op));
+  qfs_ask(c, &what, record->object.placement, nodes, (nodes & ~except) != 0 ? except : 0, 1,
+          seek_read, qfs_op_ref(op));
 }
 
 /* Looks at the chunks from `index` on. */
@@ -215,7 +226,8 @@ static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
   const QfsRecord *record = op->request->record;
   *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
   if (index * QFS_CHUNK_SIZE >= record->tail_offset)
-    seek_done(c, op, seek_in_tail(record, op->request->offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
+    seek_done(c, op,
+              seek_in_tail(record, op->request->offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
   else
     seek_ask(c, op);
 }

@@ -46,8 +46,8 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
   } else {
     op->sent = TRUE;
     qfs_object_stage(c, object);
-    qfs_object_send_chunks(c, object, qfs_value_split(object, request->offset, request->data), FALSE, qfs_op_ref(op),
-                           on_quorum, refused);
+    qfs_object_send_chunks(c, object, qfs_value_split(object, request->offset, request->data),
+                           FALSE, qfs_op_ref(op), on_quorum, refused);
   }
 }
 
@@ -57,7 +57,8 @@ void qfs_op_stage(QfsCoordinator *c, QfsRequest *request) {
   Stage *stage = op->extra = g_new(Stage, 1);
   op->extra_free = g_free;
   stage->is_new = qfs_object_is_none(request->object);
-  stage->object = stage->is_new ? (QfsObjectId){key->hash, ++c->chunks.next_object} : request->object;
+  stage->object =
+      stage->is_new ? (QfsObjectId){key->hash, ++c->chunks.next_object} : request->object;
   qfs_wake_at(c, op->deadline_us);
   stage_step(c, op);
 }

@@ -26,11 +26,13 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
 gboolean qfs_record_is_away(const QfsRecord *record);
 
 /* One page of a directory, in the order of names. `entries` is borrowed, NULL unless QFS_OK. */
-typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more, gpointer data);
+typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
+                            gpointer data);
 /* After name `after` (NULL: from the first), with data, and tombstones where keys were deleted. */
-void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done, gpointer data);
-/* Records of the file of this number, without tails: itself and its LINKs. `more`: nodes that might have another one, or a newer
- * version, did not answer. */
+void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
+                    gpointer data);
+/* Records of the file of this number, without tails: itself and its LINKs. `more`: nodes that might
+ * have another one, or a newer version, did not answer. */
 void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data);
 /* Is anything in the directory of this number? `op` waits for the answer. */
 typedef void (*QfsEmptyDone)(QfsCoordinator *c, QfsStatus status, gboolean empty, gpointer data);

@@ -105,7 +105,8 @@ static Answer *awaited_answer(const QfsOp *op) {
   return answers->pdata[answers->len - 1];
 }
 
-static void directory_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+static void directory_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                              gpointer data) {
   Answer *answer = awaited_answer(data);
   answer->is_known = status == QFS_OK;
   answer->record = record != NULL ? qfs_record_ref(record) : NULL;
@@ -130,7 +131,8 @@ static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const Q
   return answer->is_known || stop(t);
 }
 
-static void directory_listed(QfsCoordinator *c, QfsStatus status, gboolean is_empty, gpointer data) {
+static void directory_listed(QfsCoordinator *c, QfsStatus status, gboolean is_empty,
+                             gpointer data) {
   Answer *answer = awaited_answer(data);
   answer->is_known = status == QFS_OK;
   answer->is_empty = is_empty;
@@ -185,7 +187,8 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
 
 /* T3. FALSE: the op waits. */
 static gboolean has_read_acknowledged(const QfsTransaction *t) {
-  if (t->txn.confirms ? BROKEN(superseded_before_acknowledged) : t->txn.n_writes == 0 && BROKEN(refusal_not_awaited))
+  if (t->txn.confirms ? BROKEN(superseded_before_acknowledged)
+                      : t->txn.n_writes == 0 && BROKEN(refusal_not_awaited))
     return TRUE;
   for (guint i = 0; i < t->op->n_keys; i++)
     if (!qfs_key_wait_acked(t->op->keys[i], t->op))

@@ -27,8 +27,8 @@ typedef struct {
   QfsClaims claims;
 
   struct {
-    guint64 number;  /* of the write */
-    GPtrArray *rows; /* QfsChunk that are made so far; once sent, without their data */
+    guint64 number;   /* of the write */
+    GPtrArray *rows;  /* QfsChunk that are made so far; once sent, without their data */
     guint unanswered; /* messages */
     gboolean is_refused;
   } chunks;
@@ -76,8 +76,8 @@ void qfs_chunks_close(QfsTransaction *t);
 
 /* ---- moved_chunks.c ---- */
 
-/* Do the chunks that the writes take to other keys survive a loss of power? FALSE: the op is stepped
- * again when they do, or is answered. */
+/* Do the chunks that the writes take to other keys survive a loss of power? FALSE: the op is
+ * stepped again when they do, or is answered. */
 gboolean qfs_chunks_may_move(QfsTransaction *t);
 
 G_END_DECLS

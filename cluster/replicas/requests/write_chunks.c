@@ -2,7 +2,8 @@
  *
  *   read the chunks that are overwritten in part -> send all -> on a quorum: commit the record
  *
- * The record is the commit point: a chunk is nobody's until a record has its number among its spans.
+ * The record is the commit point: a chunk is nobody's until a record has its number among its
+ * spans.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
@@ -24,16 +25,20 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     record->spans = qfs_spans_new(0, number);
   } else {
     /* Between the base's newest rows and these there may be rows of an unfinished write. */
-    g_autoptr(GBytes) merged = qfs_spans_merge(former, BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven);
-    const gboolean has_no_gap = BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
-    record->spans = has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
+    g_autoptr(GBytes) merged =
+        qfs_spans_merge(former, BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven);
+    const gboolean has_no_gap =
+        BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
+    record->spans =
+        has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
     QFS_ANNOUNCE(spans_grew, c, record->spans);
   }
 }
 
 static QfsChunk *chunk_new(const QfsTransaction *t, guint64 index) {
   QfsChunk *chunk = g_new(QfsChunk, 1);
-  *chunk = (QfsChunk){.object = t->txn.writes[0].record->object, .index = index, .version = t->chunks.number};
+  *chunk = (QfsChunk){
+      .object = t->txn.writes[0].record->object, .index = index, .version = t->chunks.number};
   return chunk;
 }
 
@@ -47,7 +52,8 @@ void qfs_chunks_retire(QfsTransaction *t) {
     if (g_array_index(planned, QfsPlanChunk, i).had_base)
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
   if (newer->len > 0)
-    qfs_garbage_add(t->c, write->record->seq, QFS_DISCARD_OLDER, write->record->object, g_steal_pointer(&newer));
+    qfs_garbage_add(t->c, write->record->seq, QFS_DISCARD_OLDER, write->record->object,
+                    g_steal_pointer(&newer));
 }
 
 void qfs_chunks_close(QfsTransaction *t) {
@@ -66,7 +72,8 @@ static void give_up(QfsTransaction *t) {
     GPtrArray *part = qfs_chunks_new();
     for (guint i = from; i < MIN(rows->len, from + CHUNKS_PER_MESSAGE); i++)
       g_ptr_array_add(part, g_memdup2(rows->pdata[i], sizeof(QfsChunk)));
-    qfs_garbage_add(t->c, ((const QfsChunk *)rows->pdata[from])->seq, QFS_DISCARD_VERSION, object, part);
+    qfs_garbage_add(t->c, ((const QfsChunk *)rows->pdata[from])->seq, QFS_DISCARD_VERSION, object,
+                    part);
   }
   qfs_object_give_up(t->c, object, t->chunks.number);
   qfs_op_finish(t->c, t->op, QFS_NO_SPACE);
@@ -115,7 +122,8 @@ static void send_chunks(QfsTransaction *t) {
     GPtrArray *part = qfs_chunks_new();
     for (guint i = from; i < end; i++)
       g_ptr_array_add(part, rows->pdata[i]);
-    qfs_object_send_chunks(t->c, record->object, part, durable, qfs_op_ref(t->op), message_on_quorum, message_refused);
+    qfs_object_send_chunks(t->c, record->object, part, durable, qfs_op_ref(t->op),
+                           message_on_quorum, message_refused);
     for (guint i = from; i < end; i++) { /* the message has the rows; give_up needs their names */
       rows->pdata[i] = g_memdup2(rows->pdata[i], sizeof(QfsChunk));
       ((QfsChunk *)rows->pdata[i])->data = NULL;
@@ -178,9 +186,11 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   }
   while (t->chunks.rows->len < plan->chunks->len) {
     const QfsPlanChunk *planned = next_planned(t);
-    const QfsNodeSet nodes = qfs_plan_wants_row(plan, planned)
-                                 ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) & ~qfs_peers_mute(c)
-                                 : 0;
+    const QfsNodeSet nodes =
+        qfs_plan_wants_row(plan, planned)
+            ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) &
+                  ~qfs_peers_mute(c)
+            : 0;
     if (nodes != 0) {
       qfs_chunks_read(c, base, planned->index, 1, nodes, op->bad_at, base_read, qfs_op_ref(op));
       return;

@@ -10,17 +10,17 @@
 
 struct QfsEffects {
   pthread_mutex_t lock;
-  GArray *queue;                    /* lock */
-  guint next;                       /* lock: those before were taken */
-  QfsNodeSet owed[QFS_OWED_KINDS];  /* lock */
-  gpointer owner;                   /* lock: of these */
-  QfsEffectsWatch *watch;           /* registry: of whom it visits */
-  guint visits;                     /* atomic: goes up when a visit begins and when it ends: odd during one */
-  guint seen;                       /* the watcher's: `visits` at its last look */
-  guint node;                       /* atomic: whose disk the visit is to; constant during one */
+  GArray *queue;                   /* lock */
+  guint next;                      /* lock: those before were taken */
+  QfsNodeSet owed[QFS_OWED_KINDS]; /* lock */
+  gpointer owner;                  /* lock: of these */
+  QfsEffectsWatch *watch;          /* registry: of whom it visits */
+  guint visits; /* atomic: goes up when a visit begins and when it ends: odd during one */
+  guint seen;   /* the watcher's: `visits` at its last look */
+  guint node;   /* atomic: whose disk the visit is to; constant during one */
   pthread_t thread;
-  char name[16];                    /* lock: of the thread, while is_named */
-  gint is_named;                    /* atomic, written under the lock: for the disk that it is at */
+  char name[16]; /* lock: of the thread, while is_named */
+  gint is_named; /* atomic, written under the lock: for the disk that it is at */
 };
 
 struct QfsEffectsWatch {
@@ -91,7 +91,8 @@ gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out) {
 
 void qfs_effects_owe(QfsEffects *mine, QfsOwed kind, gpointer owner, guint node) {
   pthread_mutex_lock(&mine->lock);
-  g_assert(mine->owner == owner || (mine->owed[QFS_OWED_LATER] | mine->owed[QFS_OWED_BATCHED]) == 0);
+  g_assert(mine->owner == owner ||
+           (mine->owed[QFS_OWED_LATER] | mine->owed[QFS_OWED_BATCHED]) == 0);
   mine->owner = owner;
   mine->owed[kind] |= QFS_NODE_BIT(node);
   pthread_mutex_unlock(&mine->lock);
@@ -107,7 +108,8 @@ guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind) {
 
 /* ---- visits ---- */
 
-/* The visit is counted before the watcher's sleep is looked at, and it looks at visits when it has said that it sleeps. */
+/* The visit is counted before the watcher's sleep is looked at, and it looks at visits when it has
+ * said that it sleeps. */
 static void call_watcher(QfsEffectsWatch *watch) {
   if (!g_atomic_int_get(&watch->sleeps))
     return;
@@ -124,13 +126,15 @@ static void take_name_back(QfsEffects *effects) {
   g_atomic_int_set(&effects->is_named, FALSE);
 }
 
-/* F3. The thread may return meanwhile: it looks at is_named when it has counted that, and here the count is looked at last. */
+/* F3. The thread may return meanwhile: it looks at is_named when it has counted that, and here the
+ *     count is looked at last. */
 static void name_for_disk(QfsEffects *effects, guint visits) {
   char name[sizeof effects->name];
   if (g_atomic_int_get(&effects->is_named))
     return;
   pthread_mutex_lock(&effects->lock);
-  g_snprintf(name, sizeof name, QFS_THREAD_AT, "visit", __atomic_load_n(&effects->node, __ATOMIC_RELAXED));
+  g_snprintf(name, sizeof name, QFS_THREAD_AT, "visit",
+             __atomic_load_n(&effects->node, __ATOMIC_RELAXED));
   if (pthread_getname_np(effects->thread, effects->name, sizeof effects->name) == 0 &&
       pthread_setname_np(effects->thread, name) == 0)
     g_atomic_int_set(&effects->is_named, TRUE);
@@ -230,7 +234,8 @@ static gpointer run_watcher(gpointer data) {
   return NULL;
 }
 
-QfsEffectsWatch *qfs_effects_watch_new(gpointer owner, void (*wake)(gpointer owner, guint node), void (*run)(gpointer owner)) {
+QfsEffectsWatch *qfs_effects_watch_new(gpointer owner, void (*wake)(gpointer owner, guint node),
+                                       void (*run)(gpointer owner)) {
   QfsEffectsWatch *watch = g_new0(QfsEffectsWatch, 1);
   pthread_condattr_t attr;
   watch->owner = owner;

@@ -37,7 +37,8 @@ static inline void qfs_ended_tell(QfsEnded *self) {
 
 /* FALSE: not by `until_us` (monotonic). */
 static inline gboolean qfs_ended_wait(QfsEnded *self, gint64 until_us) {
-  const struct timespec until = {.tv_sec = until_us / G_USEC_PER_SEC, .tv_nsec = until_us % G_USEC_PER_SEC * 1000};
+  const struct timespec until = {.tv_sec = until_us / G_USEC_PER_SEC,
+                                 .tv_nsec = until_us % G_USEC_PER_SEC * 1000};
   pthread_mutex_lock(&self->lock);
   while (!self->ended && g_get_monotonic_time() < until_us)
     pthread_cond_timedwait(&self->told, &self->lock, &until);

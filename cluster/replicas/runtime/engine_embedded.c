@@ -70,9 +70,10 @@ static void embedded_watch(QfsEngine *engine, QfsChangeFunc func, gpointer user_
   qfs_env_thread_watch(((Embedded *)engine)->threads, func, user_data);
 }
 
-static QfsStatus embedded_inspect(QfsEngine *engine, guint node, QfsReaderFunc inspect, gpointer user_data,
-                                  char **out_reason) {
-  return qfs_env_thread_inspect(((Embedded *)engine)->threads, node, inspect, user_data, out_reason);
+static QfsStatus embedded_inspect(QfsEngine *engine, guint node, QfsReaderFunc inspect,
+                                  gpointer user_data, char **out_reason) {
+  return qfs_env_thread_inspect(((Embedded *)engine)->threads, node, inspect, user_data,
+                                out_reason);
 }
 
 static QfsNodeSet embedded_holders(QfsEngine *engine, const char *key) {
@@ -83,7 +84,9 @@ static guint64 embedded_validity(QfsEngine *engine) {
   return qfs_env_thread_validity(((Embedded *)engine)->threads);
 }
 
-static guint64 embedded_number(QfsEngine *engine) { return qfs_env_thread_number(((Embedded *)engine)->threads); }
+static guint64 embedded_number(QfsEngine *engine) {
+  return qfs_env_thread_number(((Embedded *)engine)->threads);
+}
 
 /* Also of a half-built engine. The files are closed before the lock is given back. */
 static void embedded_free(Embedded *self) {
@@ -170,9 +173,13 @@ static void resized(gpointer data) {
     g_warning("%s", error->message); /* they are looked for once more at the next start */
 }
 
-static void scrubbed(gpointer data) { qfs_store_note_scrub(((Embedded *)data)->store); }
+static void scrubbed(gpointer data) {
+  qfs_store_note_scrub(((Embedded *)data)->store);
+}
 
-static void lost(QfsNodeSet nodes, gpointer data) { qfs_store_note_loss(((Embedded *)data)->store, nodes); }
+static void lost(QfsNodeSet nodes, gpointer data) {
+  qfs_store_note_loss(((Embedded *)data)->store, nodes);
+}
 
 /* An old store opens with whatever nodes it has; a new one must come up. */
 static gboolean wait_for_start(Embedded *self, GError **error) {
@@ -195,7 +202,8 @@ static gboolean wait_for_start(Embedded *self, GError **error) {
                 reasons);
   else
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-                "store %s: other nodes or replicas can be had only while a majority of its nodes is there: %s",
+                "store %s: other nodes or replicas can be had only while a majority of its nodes "
+                "is there: %s",
                 dir, failed ? reasons : "too few of their replicas are usable");
   return FALSE;
 }

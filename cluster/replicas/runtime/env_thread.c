@@ -1,8 +1,8 @@
 /* env_thread.c - see env_thread.h. Safe across threads; fields say what guards them. */
 #include "cluster/replicas/runtime/env_thread.h"
 
-#include "cluster/replicas/runtime/awake_clock.h"
 #include "cluster/change_feed.h"
+#include "cluster/replicas/runtime/awake_clock.h"
 #include "cluster/replicas/runtime/delay_line.h"
 #include "cluster/replicas/runtime/effects.h"
 #include "cluster/replicas/runtime/node_thread.h"
@@ -14,9 +14,11 @@
 
 /* Of the nodes that an event wakes: one more would make the request wait that these complete. */
 #define HELPED_MAX 2
-/* The timer looks at the clock now and then when the coordinator wants to be called within this time. */
+/* The timer looks at the clock now and then when the coordinator wants to be called within this
+ * time. */
 #define BEATS_WITHIN_US (10 * G_USEC_PER_SEC)
-/* Whoever looks into a replica is a thread that serves requests, too, and waits no longer until he may (V5). */
+/* Whoever looks into a replica is a thread that serves requests, too, and waits no longer until he
+ * may (V5). */
 #define INSPECT_PATIENCE_US (100 * 1000)
 
 struct QfsEnvThread {
@@ -52,7 +54,7 @@ struct QfsEnvThread {
   gint inside;            /* atomic: events and effects under way in any thread */
 
   guint64 validity; /* atomic, written under the monitor: the coordinator's after the last event */
-  gint faulty; /* atomic: links are to be looked at, or what was delayed is still on its way */
+  gint faulty;      /* atomic: links are to be looked at, or what was delayed is still on its way */
   QfsDelayLine *late;
   QfsEffectsWatch *visits; /* V5 */
   QfsNodeSet held_up;      /* the owner's: nodes whose disks kept their threads at the end */
@@ -66,16 +68,16 @@ struct QfsEnvThread {
 /* Effects run where they were caused (V2). */
 
 typedef enum {
-  EFFECT_HELP,    /* what: QfsNodeThread */
-  EFFECT_READ,    /* QfsRead */
+  EFFECT_HELP,     /* what: QfsNodeThread */
+  EFFECT_READ,     /* QfsRead */
   EFFECT_COMPLETE, /* QfsRequest */
-  EFFECT_REPLY,   /* QfsMessage: a heartbeat's */
-  EFFECT_WATCH,   /* key */
+  EFFECT_REPLY,    /* QfsMessage: a heartbeat's */
+  EFFECT_WATCH,    /* key */
   EFFECT_CHANGED,
-  EFFECT_LOG,     /* line */
+  EFFECT_LOG, /* line */
   EFFECT_RESIZED,
   EFFECT_SCRUBBED,
-  EFFECT_LOST     /* QfsNodeSet */
+  EFFECT_LOST /* QfsNodeSet */
 } EffectKind;
 
 /* Of the calling thread. */
@@ -102,7 +104,8 @@ static void unlock_and_wake(QfsEnvThread *self) {
   QfsNodeSet wakes = self->wakes;
   const gboolean timer_early = self->timer_early;
   const gboolean waiters = self->waiters > 0;
-  const guint64 validity = self->coordinator != NULL ? qfs_coordinator_validity(self->coordinator) : 0;
+  const guint64 validity =
+      self->coordinator != NULL ? qfs_coordinator_validity(self->coordinator) : 0;
   if (validity != self->validity)
     __atomic_store_n(&self->validity, validity, __ATOMIC_SEQ_CST);
   self->wakes = 0;
@@ -332,7 +335,8 @@ static guint64 env_random(QfsEnv *env) {
   return (guint64)g_rand_int(self->rand) << 32 | g_rand_int(self->rand);
 }
 
-/* V3, V4. As many nodes as a write needs, one after another by this thread; the others when the request was answered. */
+/* V3, V4. As many nodes as a write needs, one after another by this thread; the others when the
+ * request was answered. */
 static void note_wake(QfsEnvThread *self, guint node, gboolean sleeps) {
   if (!sleeps)
     return;
@@ -524,9 +528,11 @@ static void wait_until(QfsEnvThread *self, pthread_cond_t *cond, gint64 until_us
 /* Until the coordinator wants to be called, or until the clock is to be read again. */
 static void sleep_from(QfsEnvThread *self, gint64 now_us) {
   self->clock.beats = self->wake_us - now_us <= BEATS_WITHIN_US;
-  self->timer_until_us = self->clock.beats ? MIN(self->wake_us, now_us + QFS_AWAKE_BEAT_US) : self->wake_us;
+  self->timer_until_us =
+      self->clock.beats ? MIN(self->wake_us, now_us + QFS_AWAKE_BEAT_US) : self->wake_us;
   wait_until(self, &self->timer_wake,
-             self->timer_until_us == G_MAXINT64 ? G_MAXINT64 : self->timer_until_us + self->clock.left_out_us);
+             self->timer_until_us == G_MAXINT64 ? G_MAXINT64
+                                                : self->timer_until_us + self->clock.left_out_us);
   self->timer_until_us = G_MININT64;
 }
 
@@ -572,7 +578,9 @@ static void wake_node(gpointer owner, guint node) {
   qfs_node_thread_wake(((QfsEnvThread *)owner)->node[node - 1]);
 }
 
-static void run_taken_over(gpointer owner) { drain(owner); }
+static void run_taken_over(gpointer owner) {
+  drain(owner);
+}
 
 QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
                                  QfsEngineWatch watch, gpointer watch_data) {
@@ -605,7 +613,8 @@ QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
   qfs_links_init(&self->links, nodes);
   self->chance = new_seeded_rand();
   self->late = qfs_delay_line_new(hop_arrives, self, hop_drop);
-  const QfsNodeHooks hooks = {.owner = self, .receive = node_receive, .gone = node_gone, .read_done = node_read_done};
+  const QfsNodeHooks hooks = {
+      .owner = self, .receive = node_receive, .gone = node_gone, .read_done = node_read_done};
   for (guint i = 0; i < nodes; i++)
     self->node[i] = qfs_node_thread_new(i + 1, dirs, nodes, sync, &hooks);
   self->visits = qfs_effects_watch_new(self, wake_node, run_taken_over);
@@ -617,7 +626,8 @@ void qfs_env_thread_allow_faults(QfsEnvThread *self) {
   self->env.lossy = TRUE;
 }
 
-void qfs_env_thread_run(QfsEnvThread *self, const QfsCoordinatorConfig *config, const char *store_conf) {
+void qfs_env_thread_run(QfsEnvThread *self, const QfsCoordinatorConfig *config,
+                        const char *store_conf) {
   QfsCoordinatorConfig watched = *config;
   watched.watch = env_watch;
   watched.watch_data = self;
@@ -767,19 +777,21 @@ void qfs_env_thread_watch(QfsEnvThread *self, QfsChangeFunc func, gpointer user_
   qfs_change_feed_watch(self->changes, func, user_data);
 }
 
-QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc inspect, gpointer user_data,
-                                 char **out_reason) {
+QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc inspect,
+                                 gpointer user_data, char **out_reason) {
   g_assert(node >= 1 && node <= self->nodes);
   QfsEffects *mine = qfs_effects_mine();
   const gint64 until_us = g_get_monotonic_time() + INSPECT_PATIENCE_US;
   gboolean visits = FALSE;
-  while (!(visits = qfs_effects_visit(mine, self->visits, node)) && g_get_monotonic_time() < until_us)
+  while (!(visits = qfs_effects_visit(mine, self->visits, node)) &&
+         g_get_monotonic_time() < until_us)
     g_usleep(500);
   if (!visits) {
     *out_reason = g_strdup("disks that do not answer keep all threads that may look into replicas");
     return QFS_NO_QUORUM;
   }
-  const QfsStatus status = qfs_node_thread_inspect(self->node[node - 1], inspect, user_data, out_reason);
+  const QfsStatus status =
+      qfs_node_thread_inspect(self->node[node - 1], inspect, user_data, out_reason);
   qfs_effects_return(mine);
   return status;
 }
@@ -807,7 +819,9 @@ QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key) {
   return set;
 }
 
-char *qfs_env_thread_node_dir(QfsEnvThread *self, guint node) { return qfs_node_thread_dir(self->node[node - 1]); }
+char *qfs_env_thread_node_dir(QfsEnvThread *self, guint node) {
+  return qfs_node_thread_dir(self->node[node - 1]);
+}
 
 void qfs_env_thread_status(QfsEnvThread *self, QfsEngineStatus *out) {
   QfsCoordinator *coordinator = enter(self);

@@ -1,12 +1,12 @@
-/* node_thread.c - see node_thread.h. The queue is safe across threads, the rest belongs to the thread that serves
- * (T4): the node's own while it is awake, else at most one inline thread. */
+/* node_thread.c - see node_thread.h. The queue is safe across threads, the rest belongs to the
+ * thread that serves (T4): the node's own while it is awake, else at most one inline thread. */
 #include "cluster/replicas/runtime/node_thread.h"
 
 #include "cluster/replicas/runtime/ended.h"
 #include "cluster/replicas/runtime/read_thread.h"
 #include "cluster/replicas/runtime/store_conf.h"
-#include "storage/sqlite/quarantine.h"
 #include "storage/files/dying.h"
+#include "storage/sqlite/quarantine.h"
 
 #include <glib/gstdio.h>
 #include <pthread.h>
@@ -14,10 +14,12 @@
 
 /* Messages of one transaction: bounds what a rollback repeats and how long a reply is held back. */
 #define BATCH_MAX 256
-/* Under steady load the queue is never empty; idle work, such as moving what waits in front of SQLite, must not starve. */
+/* Under steady load the queue is never empty; idle work, such as moving what waits in front of
+ * SQLite, must not starve. */
 #define BATCHES_PER_IDLE 64
 #define BYTES_PER_IDLE (256 * 1024)
-/* An inline thread takes work of at most so many bytes, and leaves off after so many batches. A node that once took longer is left to its own thread for a while. */
+/* An inline thread takes work of at most so many bytes, and leaves off after so many batches. A
+ * node that once took longer is left to its own thread for a while. */
 #define LENT_BYTES_MAX 32768
 #define LENT_BATCHES_MAX 4
 #define LENT_SLOW_US 5000
@@ -47,14 +49,14 @@ struct QfsNodeThread {
 
   pthread_mutex_t lock;
   pthread_cond_t wake;
-  GArray *queue;     /* lock */
-  gboolean sleeping; /* lock: and nobody has taken it on to wake it */
-  gboolean awake;    /* lock: the node's own thread serves */
-  gboolean is_inline;     /* lock: another one does */
-  gboolean heavy;    /* lock: there is something in the queue that is not for an inline thread */
-  gsize queued;      /* lock: bytes in the queue */
+  GArray *queue;      /* lock */
+  gboolean sleeping;  /* lock: and nobody has taken it on to wake it */
+  gboolean awake;     /* lock: the node's own thread serves */
+  gboolean is_inline; /* lock: another one does */
+  gboolean heavy;     /* lock: there is something in the queue that is not for an inline thread */
+  gsize queued;       /* lock: bytes in the queue */
   gint64 no_help_until_us; /* lock */
-  gboolean quit;     /* lock */
+  gboolean quit;           /* lock */
 
   /* of the thread that serves */
   GArray *taken;
@@ -64,8 +66,8 @@ struct QfsNodeThread {
   guint64 incarnation; /* of the last start */
   QfsFileId moved;     /* its replica, which was moved while it was open, until it is found */
   guint64 quarantine_incarnation; /* in which its replica was quarantined by command */
-  guint batches;       /* since the last idle work */
-  gsize served;        /* bytes of them */
+  guint batches;                  /* since the last idle work */
+  gsize served;                   /* bytes of them */
 };
 
 /* The queue, any thread. */
@@ -138,13 +140,16 @@ static gboolean parent_is_there(const char *dir, GError **error) {
   return FALSE;
 }
 
-/* Of another store it says nothing that this one could go by. *out_owner: the node that it belongs to. */
-static gboolean is_of_this_store(const QfsNodeThread *self, QfsReplica *replica, guint32 *out_owner, GError **error) {
+/* Of another store it says nothing that this one could go by. *out_owner: the node that it belongs
+ * to. */
+static gboolean is_of_this_store(const QfsNodeThread *self, QfsReplica *replica, guint32 *out_owner,
+                                 GError **error) {
   g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
   if (!replica->ops->meta_load(replica, meta, error))
     return FALSE;
   *out_owner = meta->node;
-  if (self->store == NULL || self->store[0] == '\0' || !meta->has_view || strcmp(meta->view.store, self->store) == 0)
+  if (self->store == NULL || self->store[0] == '\0' || !meta->has_view ||
+      strcmp(meta->view.store, self->store) == 0)
     return TRUE;
   g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN, "it belongs to another store");
   return FALSE;
@@ -158,20 +163,25 @@ static gboolean is_at(const QfsFileId *file, const char *dir) {
 static QfsFileId file_in(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
   GStatBuf st;
-  return g_stat(path, &st) == 0 ? (QfsFileId){.device = st.st_dev, .inode = st.st_ino} : (QfsFileId){0};
+  return g_stat(path, &st) == 0 ? (QfsFileId){.device = st.st_dev, .inode = st.st_ino}
+                                : (QfsFileId){0};
 }
 
-/* A missing replica of an old store is made afresh: its generation gives it away and it is rebuilt. *out_owner: of another node,
- * with an error. */
-static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_owner, GError **error) {
-  const gboolean is_stranger = self->moved.inode != 0 && file_in(self->dir).inode != 0 && !is_at(&self->moved, self->dir);
+/* A missing replica of an old store is made afresh: its generation gives it away and it is rebuilt.
+ * *out_owner: of another node, with an error. */
+static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_owner,
+                         GError **error) {
+  const gboolean is_stranger =
+      self->moved.inode != 0 && file_in(self->dir).inode != 0 && !is_at(&self->moved, self->dir);
   guint32 owner = self->number;
-  g_autoptr(QfsReplica) replica = qfs_sqlite_replica_open(self->dir, self->number, TRUE, self->sync, error);
+  g_autoptr(QfsReplica) replica =
+      qfs_sqlite_replica_open(self->dir, self->number, TRUE, self->sync, error);
   if (replica == NULL || !is_of_this_store(self, replica, &owner, error))
     return NULL;
   *out_owner = owner;
   if (owner == self->number && is_stranger) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT, "another file is in its place");
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
+                "another file is in its place");
     return NULL;
   }
   return qfs_node_new(&self->env, self->number, incarnation, g_steal_pointer(&replica), error);
@@ -182,7 +192,8 @@ static const char *find_replica(const QfsNodeThread *self, guint32 node) {
   const QfsFileId here = file_in(self->dir);
   for (char **dir = self->dirs; *dir != NULL; dir++) {
     guint32 owner = 0;
-    g_autoptr(QfsReplica) reader = is_at(&here, *dir) ? NULL : qfs_sqlite_replica_open_reader(*dir, NULL);
+    g_autoptr(QfsReplica) reader =
+        is_at(&here, *dir) ? NULL : qfs_sqlite_replica_open_reader(*dir, NULL);
     if (reader != NULL && is_of_this_store(self, reader, &owner, NULL) && owner == node)
       return *dir;
   }
@@ -209,13 +220,15 @@ static void follow_moved(QfsNodeThread *self) {
 }
 
 /* T5: it found the replica of `owner`. *error is changed where that is not to be quarantined. */
-static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 owner, GError **error) {
+static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 owner,
+                           GError **error) {
   const char *own = find_replica(self, self->number);
   if (own == NULL && find_replica(self, owner) != NULL)
     return;
   g_clear_error(error);
   if (own == NULL) {
-    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "its directory holds the replica of node %u", owner);
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO,
+                "its directory holds the replica of node %u", owner);
     return;
   }
   move_to(self, own);
@@ -227,7 +240,8 @@ static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNod
   g_autoptr(GError) error = NULL;
   const gboolean ok = qfs_replica_quarantine(self->dir, reason, meta, &error);
   if (ok)
-    g_warning("node %u: replica set aside as %s/replica.damaged: %s", self->number, self->dir, reason);
+    g_warning("node %u: replica set aside as %s/replica.damaged: %s", self->number, self->dir,
+              reason);
   else
     g_warning("node %u: %s", self->number, error->message);
   return ok;
@@ -274,8 +288,8 @@ static void close_node(QfsNodeThread *self) {
   g_clear_pointer(&self->node, qfs_node_free);
 }
 
-/* Only the files of a replica, and the directory only where this program made it: whatever else is there
- * belongs to somebody else. */
+/* Only the files of a replica, and the directory only where this program made it: whatever else is
+ * there belongs to somebody else. */
 static void remove_files(QfsNodeThread *self) {
   g_autoptr(GDir) dir = g_dir_open(self->dir, 0, NULL);
   const char *name = NULL;
@@ -306,8 +320,8 @@ static void serve_batch(QfsNodeThread *self) {
     self->hooks.receive(self->hooks.owner, self->replies);
 }
 
-/* The replica is not emptied but replaced. Once per life of the node: a repeated request must not take away
- * what came after the first. */
+/* The replica is not emptied but replaced. Once per life of the node: a repeated request must not
+ * take away what came after the first. */
 static void quarantine_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
   const QfsNodeMeta *meta = qfs_node_meta(self->node);
   if (meta == NULL || self->quarantine_incarnation == wipe->incarnation)
@@ -454,7 +468,9 @@ static void serve_lent(QfsNodeThread *self) {
   } while (go_on_lent(self, ++n, took_us));
 }
 
-guint qfs_node_thread_number(const QfsNodeThread *self) { return self->number; }
+guint qfs_node_thread_number(const QfsNodeThread *self) {
+  return self->number;
+}
 
 void qfs_node_thread_help(QfsNodeThread *self) {
   if (begin_lent(self))
@@ -502,7 +518,8 @@ char *qfs_node_thread_dir(QfsNodeThread *self) {
   return dir;
 }
 
-QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs, gboolean sync, const QfsNodeHooks *hooks) {
+QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs, gboolean sync,
+                                   const QfsNodeHooks *hooks) {
   QfsNodeThread *self = g_new0(QfsNodeThread, 1);
   self->env.reply = collect_reply;
   self->number = number;

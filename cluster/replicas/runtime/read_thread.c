@@ -17,8 +17,8 @@ struct QfsReadThread {
   QfsEnded ended;
 };
 
-QfsReadThread *qfs_read_thread_new(guint node, QfsReaderPool *readers, void (*done)(gpointer owner, QfsRead *read),
-                                   gpointer owner) {
+QfsReadThread *qfs_read_thread_new(guint node, QfsReaderPool *readers,
+                                   void (*done)(gpointer owner, QfsRead *read), gpointer owner) {
   QfsReadThread *self = g_new0(QfsReadThread, 1);
   self->node = node;
   self->readers = readers;

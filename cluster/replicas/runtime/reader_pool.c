@@ -114,7 +114,8 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
   return_reader(pool, reader, usable);
 }
 
-QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gpointer user_data, char **out_reason) {
+QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gpointer user_data,
+                                  char **out_reason) {
   QfsReplica *reader = NULL;
   if (!take_reader(pool, &reader))
     return QFS_NO_QUORUM;
@@ -125,7 +126,9 @@ QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gp
   const char *objection = pool->watch != NULL ? qfs_file_watch_objection(pool->watch) : NULL;
   gboolean usable = ok || g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
   if (!ok || objection != NULL)
-    *out_reason = g_strdup(objection != NULL ? objection : error != NULL ? error->message : "it cannot be read");
+    *out_reason = g_strdup(objection != NULL ? objection
+                           : error != NULL   ? error->message
+                                             : "it cannot be read");
   return_reader(pool, reader, usable && objection == NULL);
   return ok && objection == NULL ? QFS_OK : QFS_IO;
 }

@@ -21,11 +21,11 @@ G_BEGIN_DECLS
 
 typedef struct QfsReaderPool QfsReaderPool;
 
-QfsReaderPool *qfs_reader_pool_new(void); /* closed */
-void qfs_reader_pool_free(QfsReaderPool *pool);      /* closes it; accepts NULL */
+QfsReaderPool *qfs_reader_pool_new(void);       /* closed */
+void qfs_reader_pool_free(QfsReaderPool *pool); /* closes it; accepts NULL */
 
-/* Of the replica in `dir`. `watch` (may be NULL) is its file's: what was read while it objects counts as damaged, unless the file was
- * moved. */
+/* Of the replica in `dir`. `watch` (may be NULL) is its file's: what was read while it objects
+ * counts as damaged, unless the file was moved. */
 void qfs_reader_pool_open(QfsReaderPool *pool, const char *dir, QfsFileWatch *watch);
 /* Waits for the reads that are being run: the time of one SQLite call each. */
 void qfs_reader_pool_close(QfsReaderPool *pool);
@@ -33,9 +33,10 @@ void qfs_reader_pool_close(QfsReaderPool *pool);
 /* Answers `read`: QFS_OK, QFS_IO with a reason, or QFS_NO_QUORUM when the node is closed. */
 void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read);
 
-/* Calls `inspect` with a read connection, in this thread. QFS_OK; QFS_IO with *out_reason (newly allocated);
- * QFS_NO_QUORUM when the node is closed. Errors must be the replica's. */
+/* Calls `inspect` with a read connection, in this thread. QFS_OK; QFS_IO with *out_reason (newly
+ * allocated); QFS_NO_QUORUM when the node is closed. Errors must be the replica's. */
 typedef gboolean (*QfsReaderFunc)(QfsReplica *reader, gpointer user_data, GError **error);
-QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gpointer user_data, char **out_reason);
+QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gpointer user_data,
+                                  char **out_reason);
 
 G_END_DECLS

@@ -5,9 +5,9 @@
 #include "cluster/replicas/runtime/store_keeper.h"
 #include "cluster/replicas/runtime/store_lost.h"
 #include "storage/files/dying.h"
-#include "storage/label.h"
 #include "storage/files/lock_file.h"
 #include "storage/files/plain_file.h"
+#include "storage/label.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -20,9 +20,9 @@
 
 struct QfsStore {
   char *dir;
-  GMutex conf_lock;        /* once the store serves: `conf` and its file, whose disk may hang */
-  QfsStoreConf conf;       /* node_dirs: those given by name */
-  QfsNodeSet given_up;     /* atomic, as the next: what `conf` is to say of losses */
+  GMutex conf_lock;    /* once the store serves: `conf` and its file, whose disk may hang */
+  QfsStoreConf conf;   /* node_dirs: those given by name */
+  QfsNodeSet given_up; /* atomic, as the next: what `conf` is to say of losses */
   gint64 given_up_ms;
   guint nodes, replicas;   /* as wanted now */
   QfsStoreConf unfinished; /* of a creation that was interrupted; nodes 0: none */
@@ -116,7 +116,8 @@ static gboolean make_dirs(QfsStore *store, const char *path, GError **error) {
 static void set_locked_error(const QfsStore *store, int holder, GError **error) {
   if (holder > 0 && qfs_process_is_dying(holder))
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED,
-                "store %s is in use by process %d, which was killed and ends when a disk answers that it waits for",
+                "store %s is in use by process %d, which was killed and ends when a disk answers "
+                "that it waits for",
                 store->dir, holder);
   else if (holder > 0)
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED,
@@ -132,11 +133,13 @@ static gboolean is_on_disk_of(const QfsStore *store, guint node) {
   return stat(store->dir, &own) != 0 || stat(parent, &theirs) != 0 || own.st_dev == theirs.st_dev;
 }
 
-/* D5. A daemon that was killed waits for the disks of a few nodes: the others do, and the store's own files can be written. */
+/* D5. A daemon that was killed waits for the disks of a few nodes: the others do, and the store's
+ *     own files can be written. */
 static gboolean others_are_left(int pid, gconstpointer data) {
   const QfsStore *store = data;
   guint64 nodes = 0;
-  if (!qfs_process_is_dying_at(pid, &nodes) || 2 * (guint)__builtin_popcountll(nodes) >= store->conf.nodes)
+  if (!qfs_process_is_dying_at(pid, &nodes) ||
+      2 * (guint)__builtin_popcountll(nodes) >= store->conf.nodes)
     return FALSE;
   for (; nodes != 0; nodes &= nodes - 1) {
     const guint node = (guint)__builtin_ctzll(nodes) + 1;
@@ -175,7 +178,8 @@ static void remove_replica(const char *node_dir) {
   }
 }
 
-static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gboolean *out_found, GError **error) {
+static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gboolean *out_found,
+                             GError **error) {
   QfsStoreConf conf = {0};
   if (!qfs_store_lost_find(store->dir, config->node_dirs, &conf, out_found, error))
     return FALSE;
@@ -208,21 +212,25 @@ static gboolean read_conf(QfsStore *store, const QfsEngineConfig *config, gboole
 static gboolean lies_in_store(const QfsStore *store, const char *node_dir) {
   g_autofree char *at = g_strdup(node_dir);
   char *real = NULL;
-  while ((real = realpath(at, NULL)) == NULL && errno == ENOENT && !g_file_test(at, G_FILE_TEST_IS_SYMLINK)) {
+  while ((real = realpath(at, NULL)) == NULL && errno == ENOENT &&
+         !g_file_test(at, G_FILE_TEST_IS_SYMLINK)) {
     char *parent = g_path_get_dirname(at);
     g_free(at);
     at = parent;
   }
   char *top = realpath(store->dir, NULL);
   const gsize len = top != NULL ? strlen(top) : 0;
-  const gboolean lies = real != NULL && top != NULL && strncmp(real, top, len) == 0 && (real[len] == '/' || real[len] == '\0');
+  const gboolean lies = real != NULL && top != NULL && strncmp(real, top, len) == 0 &&
+                        (real[len] == '/' || real[len] == '\0');
   free(real);
   free(top);
   return lies;
 }
 
-/* D4: what store.conf, as `conf` has it, tells of the node's place may be true of another store only. */
-static gboolean may_be_of_original(const QfsStore *store, const QfsStoreConf *conf, const char *node_dir) {
+/* D4: what store.conf, as `conf` has it, tells of the node's place may be true of another store
+ *     only. */
+static gboolean may_be_of_original(const QfsStore *store, const QfsStoreConf *conf,
+                                   const char *node_dir) {
   return conf->is_moved && !lies_in_store(store, node_dir);
 }
 
@@ -230,7 +238,8 @@ static gboolean may_be_of_original(const QfsStore *store, const QfsStoreConf *co
 static void remove_unfinished(const QfsStore *store) {
   for (guint i = 0; i < store->unfinished.places; i++) {
     g_autofree char *fallback = qfs_usual_node_dir(store->dir, i + 1);
-    const char *named = store->unfinished.node_dirs[i] != NULL ? store->unfinished.node_dirs[i] : fallback;
+    const char *named =
+        store->unfinished.node_dirs[i] != NULL ? store->unfinished.node_dirs[i] : fallback;
     if (!may_be_of_original(store, &store->unfinished, named))
       remove_replica(named);
   }
@@ -252,8 +261,8 @@ static gboolean check_new_node_dirs(const QfsStore *store, guint nodes, GError *
     const char *dir = store->node_dirs[i];
     if (qfs_holds_replica(dir)) {
       g_autofree char *advice = qfs_store_lost_advice(store->dir, dir);
-      g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "node%u=%s already holds a replica of another store; %s",
-                  i + 1, dir, advice);
+      g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+                  "node%u=%s already holds a replica of another store; %s", i + 1, dir, advice);
       return FALSE;
     }
     if (store->conf.node_dirs[i] != NULL && !parent_is_there(store, i + 1, error))
@@ -332,7 +341,8 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   g_autofree char *part = g_strconcat(to, ".part", NULL);
   const int source = qfs_plain_open(from, O_RDONLY);
   if (source < 0) {
-    const gboolean is_needed = errno != ENOENT || g_str_has_suffix(name, ".db"); /* there need be no log */
+    /* there need be no log */
+    const gboolean is_needed = errno != ENOENT || g_str_has_suffix(name, ".db");
     *out_source_failed |= is_needed;
     return !is_needed;
   }
@@ -348,7 +358,8 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   return ok;
 }
 
-/* What a move that was cut short has left: a log must not be taken for that of another replica.db. */
+/* What a move that was cut short has left: a log must not be taken for that of another
+ * replica.db. */
 static void remove_beside(const char *dir, const char *const *names) {
   for (; *names != NULL; names++) {
     g_autofree char *path = g_build_filename(dir, *names, NULL);
@@ -356,10 +367,11 @@ static void remove_beside(const char *dir, const char *const *names) {
   }
 }
 
-/* replica.db comes last, when the names of the others are on stable storage: where it is, all is there, also after a loss of
- * power. The files are not in use: the store is locked. */
+/* replica.db comes last, when the names of the others are on stable storage: where it is, all is
+ * there, also after a loss of power. The files are not in use: the store is locked. */
 static gboolean move_replica(QfsStore *store, guint node, const char *from, GError **error) {
-  static const char *const beside[] = {"replica.db-wal", "replica.db-redo", "replica.db-data", NULL};
+  static const char *const beside[] = {"replica.db-wal", "replica.db-redo", "replica.db-data",
+                                       NULL};
   const char *to = store->node_dirs[node - 1];
   gboolean source_failed = FALSE, ok = TRUE;
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
@@ -368,7 +380,8 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
   remove_beside(to, beside);
   for (guint i = 0; beside[i] != NULL; i++)
     ok = ok && copy_file(from, to, beside[i], &source_failed);
-  if (ok && sync_dir(to, NULL) && copy_file(from, to, "replica.db", &source_failed) && sync_dir(to, NULL)) {
+  if (ok && sync_dir(to, NULL) && copy_file(from, to, "replica.db", &source_failed) &&
+      sync_dir(to, NULL)) {
     g_message("node %u: its replica was moved from %s to %s", node, from, to);
     return TRUE;
   }
@@ -419,11 +432,11 @@ static gboolean check_resize(const QfsStore *store, char *const *former_dirs, GE
   }
   if (!qfs_store_is_resized(store) || there >= store->conf.nodes / 2 + 1)
     return TRUE;
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "store %s has %u nodes and %u replicas: it gets nodes=%u, replicas=%u only while a majority "
-              "of its nodes is there, and only %u are",
-              store->dir, store->conf.nodes, store->conf.replicas, store->nodes, store->replicas,
-              there);
+  g_set_error(
+      error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+      "store %s has %u nodes and %u replicas: it gets nodes=%u, replicas=%u only while a majority "
+      "of its nodes is there, and only %u are",
+      store->dir, store->conf.nodes, store->conf.replicas, store->nodes, store->replicas, there);
   return FALSE;
 }
 
@@ -433,7 +446,8 @@ static void exchange(char **dirs, guint i, guint j) {
   dirs[j] = dir;
 }
 
-/* D7. Each exchange puts one replica in its place. What is left at another node's is a copy of one that is in its own. */
+/* D7. Each exchange puts one replica in its place. What is left at another node's is a copy of one
+ *     that is in its own. */
 static void find_replicas(QfsStore *store) {
   const guint n = store->conf.places;
   g_autofree QfsReplicaLabel *label = g_new0(QfsReplicaLabel, n);
@@ -442,7 +456,8 @@ static void find_replicas(QfsStore *store) {
         (label[i].store[0] != '\0' && strcmp(label[i].store, store->conf.uuid) != 0))
       label[i].node = 0;
   for (guint i = 0; i < n; i++)
-    for (guint own = label[i].node; own != 0 && own <= n && label[own - 1].node != own; own = label[i].node) {
+    for (guint own = label[i].node; own != 0 && own <= n && label[own - 1].node != own;
+         own = label[i].node) {
       const QfsReplicaLabel there = label[own - 1];
       label[own - 1] = label[i];
       label[i] = there;
@@ -453,8 +468,9 @@ static void find_replicas(QfsStore *store) {
     }
 }
 
-/* A node sets a replica aside that is not its own, and is rebuilt from its peers. That needs a majority of nodes with
- * their own replicas: without one, disks are missing, or store.conf is another store's. */
+/* A node sets a replica aside that is not its own, and is rebuilt from its peers. That needs a
+ * majority of nodes with their own replicas: without one, disks are missing, or store.conf is
+ * another store's. */
 static gboolean check_owners(const QfsStore *store, GError **error) {
   g_autoptr(GString) wrong = g_string_new(NULL);
   gboolean is_other_store = FALSE;
@@ -468,16 +484,20 @@ static gboolean check_owners(const QfsStore *store, GError **error) {
     if (is_foreign)
       g_string_append_printf(wrong, "%s%s holds a replica of another store", comma, dir);
     else if (label.node != i + 1)
-      g_string_append_printf(wrong, "%s%s, the place of node %u, holds the replica of node %u", comma, dir, i + 1, label.node);
+      g_string_append_printf(wrong, "%s%s, the place of node %u, holds the replica of node %u",
+                             comma, dir, i + 1, label.node);
     else
       right++;
     is_other_store |= is_foreign;
   }
   if (wrong->len == 0 || right >= store->conf.places / 2 + 1)
     return TRUE;
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "store %s: %s: %s", store->dir, wrong->str,
-              is_other_store ? "put the store.conf back that belongs to these replicas, or the replicas that belong to it"
-                             : "mount the disks where they belong, or name the directory of each of these nodes (nodeI=DIR)");
+  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "store %s: %s: %s", store->dir,
+              wrong->str,
+              is_other_store ? "put the store.conf back that belongs to these replicas, or the "
+                               "replicas that belong to it"
+                             : "mount the disks where they belong, or name the directory of each "
+                               "of these nodes (nodeI=DIR)");
   return FALSE;
 }
 
@@ -493,11 +513,14 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   }
   if (other == 0)
     return TRUE;
-  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              other > known ? "store %s was written by a newer quorumfs (schema %u, this one has %u): use that one"
-                            : "store %s was written by an earlier quorumfs (schema %u, this one has %u): to copy its files to a new store, see "
-                              "'A store of an earlier version' in operating.md",
-              store->dir, other, known);
+  g_set_error(
+      error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+      other > known
+          ? "store %s was written by a newer quorumfs (schema %u, this one has %u): use that one"
+          : "store %s was written by an earlier quorumfs (schema %u, this one has %u): to copy its "
+            "files to a new store, see "
+            "'A store of an earlier version' in operating.md",
+      store->dir, other, known);
   return FALSE;
 }
 
@@ -505,12 +528,15 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
 static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config, GError **error) {
   g_autoptr(GString) outside = g_string_new(NULL);
   for (guint i = 0; i < store->conf.places; i++)
-    if (config->node_dirs[i] == NULL && may_be_of_original(store, &store->conf, store->node_dirs[i]))
-      g_string_append_printf(outside, "%snode%u=%s", outside->len > 0 ? "," : "", i + 1, store->node_dirs[i]);
+    if (config->node_dirs[i] == NULL &&
+        may_be_of_original(store, &store->conf, store->node_dirs[i]))
+      g_string_append_printf(outside, "%snode%u=%s", outside->len > 0 ? "," : "", i + 1,
+                             store->node_dirs[i]);
   if (outside->len == 0)
     return TRUE;
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "store %s was copied or moved from %s, and has nodes elsewhere: if it was moved, mount with -o %s; "
+              "store %s was copied or moved from %s, and has nodes elsewhere: if it was moved, "
+              "mount with -o %s; "
               "if it is a copy, name the copies of these directories instead",
               store->dir, store->conf.directory, outside->str);
   return FALSE;
@@ -522,7 +548,8 @@ static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GE
   gboolean found = FALSE;
   if (!qfs_store_conf_read(store->dir, &former, &found, error))
     return FALSE;
-  gboolean ok = check_schemas(store, error) && check_copy(store, config, error) && check_resize(store, former.node_dirs, error) &&
+  gboolean ok = check_schemas(store, error) && check_copy(store, config, error) &&
+                check_resize(store, former.node_dirs, error) &&
                 settle_places(store, config, former.node_dirs, error);
   if (ok) {
     find_replicas(store);
@@ -653,7 +680,8 @@ gboolean qfs_store_ready(QfsStore *store, GError **error) {
 gboolean qfs_store_resized(QfsStore *store, GError **error) {
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
   g_assert(store->ready);
-  for (guint i = 0; store->is_exchanged && i < store->nodes; i++) { /* else they might be among those that are forgotten */
+  /* else they might be among those that are forgotten */
+  for (guint i = 0; store->is_exchanged && i < store->nodes; i++) {
     g_free(store->conf.node_dirs[i]);
     store->conf.node_dirs[i] = g_strdup(store->node_dirs[i]);
   }
@@ -677,7 +705,8 @@ void qfs_store_note_loss(QfsStore *store, QfsNodeSet nodes) {
   g_autoptr(GError) error = NULL;
   gint64 at_ms;
   const QfsNodeSet noted = qfs_store_loss(store, &at_ms);
-  if ((nodes & ~noted) != 0 && !set_loss(store, noted | nodes, noted != 0 ? at_ms : g_get_real_time() / 1000, &error))
+  if ((nodes & ~noted) != 0 &&
+      !set_loss(store, noted | nodes, noted != 0 ? at_ms : g_get_real_time() / 1000, &error))
     g_warning("that data may be lost can't be noted: %s", error->message);
 }
 
@@ -688,7 +717,8 @@ gboolean qfs_store_forget_loss(QfsStore *store, GError **error) {
 
 /* Not in store.conf: that it is lost costs one scrub. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store) {
-  g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL), *text = qfs_plain_read(path, 64);
+  g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL),
+                  *text = qfs_plain_read(path, 64);
   return text != NULL ? MAX(g_ascii_strtoll(text, NULL, 10), 0) : 0;
 }
 

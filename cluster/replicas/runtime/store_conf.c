@@ -23,13 +23,15 @@ void qfs_store_conf_clear(QfsStoreConf *conf) {
   g_clear_pointer(&conf->directory, g_free);
 }
 
-/* A copy gets another inode; on another disk it may get the same number, but hardly at the same time. NULL: there is nothing. */
+/* A copy gets another inode; on another disk it may get the same number, but hardly at the same
+ * time. NULL: there is nothing. */
 static char *identify(const char *dir) {
   struct statx st;
   if (statx(AT_FDCWD, dir, 0, STATX_INO | STATX_BTIME, &st) != 0)
     return NULL;
-  return g_strdup_printf("%u:%u %" G_GUINT64_FORMAT " %" G_GINT64_FORMAT ".%u", st.stx_dev_major, st.stx_dev_minor,
-                         (guint64)st.stx_ino, (gint64)st.stx_btime.tv_sec, st.stx_btime.tv_nsec);
+  return g_strdup_printf("%u:%u %" G_GUINT64_FORMAT " %" G_GINT64_FORMAT ".%u", st.stx_dev_major,
+                         st.stx_dev_minor, (guint64)st.stx_ino, (gint64)st.stx_btime.tv_sec,
+                         st.stx_btime.tv_nsec);
 }
 
 /* A number in [1, max], else 0. */
@@ -38,8 +40,8 @@ static guint read_number(GKeyFile *file, const char *name, guint max) {
   return number <= max ? (guint)number : 0;
 }
 
-/* A key file is UTF-8, a path may be anything. Ours begin with / or ./ and not with a space, so that the key file's escapes are
- * C's. */
+/* A key file is UTF-8, a path may be anything. Ours begin with / or ./ and not with a space, so
+ * that the key file's escapes are C's. */
 static char *read_path(GKeyFile *file, const char *name) {
   g_autofree char *escaped = g_key_file_get_value(file, GROUP, name, NULL);
   return escaped != NULL ? g_strcompress(escaped) : NULL;
@@ -56,23 +58,29 @@ static void write_path(GKeyFile *file, const char *name, const char *path) {
 /* May `dir` be a copy of the store that was noted to be in `noted`? */
 static gboolean find_moved(GKeyFile *file, const char *dir, const char *noted) {
   char *real = realpath(dir, NULL);
-  const gboolean is_there = noted == NULL || g_strcmp0(real, noted) == 0; /* an older version noted nothing */
+  /* an older version noted nothing */
+  const gboolean is_there = noted == NULL || g_strcmp0(real, noted) == 0;
   free(real);
   if (is_there)
     return FALSE;
   g_autofree char *noted_identity = g_key_file_get_string(file, GROUP, "identity", NULL);
   g_autofree char *identity = identify(dir);
-  g_autofree char *identity_there = identify(noted); /* a copy may have taken the place of the original */
-  return g_strcmp0(identity, noted_identity) != 0 || (identity_there != NULL && g_strcmp0(identity_there, identity) != 0);
+  /* a copy may have taken the place of the original */
+  g_autofree char *identity_there = identify(noted);
+  return g_strcmp0(identity, noted_identity) != 0 ||
+         (identity_there != NULL && g_strcmp0(identity_there, identity) != 0);
 }
 
-/* Below the store a node's path is written relative to it, so that it is right when all is moved or copied. */
+/* Below the store a node's path is written relative to it, so that it is right when all is moved or
+ * copied. */
 static char *read_node_dir(GKeyFile *file, const char *name, const char *dir) {
   g_autofree char *path = read_path(file, name);
-  return path != NULL && g_str_has_prefix(path, "./") ? g_build_filename(dir, path + 2, NULL) : g_steal_pointer(&path);
+  return path != NULL && g_str_has_prefix(path, "./") ? g_build_filename(dir, path + 2, NULL)
+                                                      : g_steal_pointer(&path);
 }
 
-static void write_node_dir(GKeyFile *file, const char *name, const char *dir, const char *node_dir) {
+static void write_node_dir(GKeyFile *file, const char *name, const char *dir,
+                           const char *node_dir) {
   const gsize len = strlen(dir);
   const gboolean is_below = strncmp(node_dir, dir, len) == 0 && node_dir[len] == '/';
   g_autofree char *path = is_below ? g_strconcat(".", node_dir + len, NULL) : g_strdup(node_dir);
@@ -81,7 +89,9 @@ static void write_node_dir(GKeyFile *file, const char *name, const char *dir, co
 
 static void set_damaged(const char *dir, const char *why, GError **error) {
   g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
-              "store %s: store.conf is damaged: %s; move it away and mount with '-o existing': the nodes know what it said", dir, why);
+              "store %s: store.conf is damaged: %s; move it away and mount with '-o existing': the "
+              "nodes know what it said",
+              dir, why);
 }
 
 static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError **error) {
@@ -116,7 +126,8 @@ static gboolean parse(GKeyFile *file, const char *dir, QfsStoreConf *out, GError
   return TRUE;
 }
 
-gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreConf *out, GError **error) {
+gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreConf *out,
+                                  GError **error) {
   g_autoptr(GError) failure = NULL;
   g_autoptr(GKeyFile) file = g_key_file_new();
   if (g_key_file_load_from_data(file, text, strlen(text), G_KEY_FILE_NONE, &failure))
@@ -135,7 +146,8 @@ gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_f
     return TRUE;
   }
   if (text == NULL) {
-    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "%s: %s", path, qfs_plain_strerror(code));
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, "%s: %s", path,
+                qfs_plain_strerror(code));
     return FALSE;
   }
   *out_found = qfs_store_conf_from_text(dir, text, out, error);
@@ -175,8 +187,9 @@ static gboolean write_file(const char *path, const char *text, GError **error) {
   g_autofree char *stored = qfs_plain_read(path, CONF_BYTES_MAX);
   return g_strcmp0(stored, text) == 0 ||
          g_file_set_contents_full(path, text, -1,
-                                  qfs_sqlite_replica_syncs() ? G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE
-                                                             : G_FILE_SET_CONTENTS_NONE,
+                                  qfs_sqlite_replica_syncs()
+                                      ? G_FILE_SET_CONTENTS_CONSISTENT | G_FILE_SET_CONTENTS_DURABLE
+                                      : G_FILE_SET_CONTENTS_NONE,
                                   0600, error);
 }
 
@@ -190,7 +203,8 @@ gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError 
 }
 
 gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStoreConf *out) {
-  g_autofree char *path = g_build_filename(node_dir, COPY, NULL), *text = qfs_plain_read(path, CONF_BYTES_MAX);
+  g_autofree char *path = g_build_filename(node_dir, COPY, NULL),
+                  *text = qfs_plain_read(path, CONF_BYTES_MAX);
   return text != NULL && qfs_store_conf_from_text(dir, text, out, NULL);
 }
 

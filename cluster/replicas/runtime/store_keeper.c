@@ -40,8 +40,9 @@ static char *take_lock(QfsStoreKeeper *self, const char *path) {
   QfsLockFile file;
   struct stat st;
   if (!qfs_lock_file_take(&file, path, is_left, NULL))
-    return errno == EWOULDBLOCK ? g_strdup_printf("process %d has made another store there", file.holder)
-                                : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
+    return errno == EWOULDBLOCK
+               ? g_strdup_printf("process %d has made another store there", file.holder)
+               : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
   if (!qfs_lock_file_sign(&file) || fstat(file.fd, &st) != 0) {
     const int code = errno;
     close(file.fd);
@@ -63,14 +64,16 @@ static gboolean write_conf(QfsStoreKeeper *self, GError **error) {
   g_mutex_lock(&self->lock);
   g_autofree char *text = g_strdup(self->conf);
   g_mutex_unlock(&self->lock);
-  const gboolean ok = qfs_store_conf_from_text(self->dir, text, &conf, error) && qfs_store_conf_write(self->dir, &conf, error);
+  const gboolean ok = qfs_store_conf_from_text(self->dir, text, &conf, error) &&
+                      qfs_store_conf_write(self->dir, &conf, error);
   qfs_store_conf_clear(&conf);
   return ok;
 }
 
 /* Why files are missing; NULL: none is, or not any more. */
 static char *look(QfsStoreKeeper *self) {
-  g_autofree char *conf = g_build_filename(self->dir, "store.conf", NULL), *lock = g_build_filename(self->dir, "lock", NULL);
+  g_autofree char *conf = g_build_filename(self->dir, "store.conf", NULL),
+                  *lock = g_build_filename(self->dir, "lock", NULL);
   const gboolean is_locked = has_lock(self, lock);
   struct stat st;
   if (is_locked && lstat(conf, &st) == 0)
@@ -154,7 +157,8 @@ void qfs_store_keeper_free(QfsStoreKeeper *self) {
   self->own_lock = -1;
   g_mutex_unlock(&self->lock);
   g_cond_signal(&self->wake);
-  const gboolean has_ended = qfs_ended_wait(&self->ended, g_get_monotonic_time() + STOP_PATIENCE_US);
+  const gboolean has_ended =
+      qfs_ended_wait(&self->ended, g_get_monotonic_time() + STOP_PATIENCE_US);
   if (fd >= 0)
     close(fd);
   if (!has_ended) /* it will use all this when the disk answers */

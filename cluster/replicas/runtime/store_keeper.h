@@ -1,10 +1,10 @@
 /* store_keeper.h - writes the store's own files again when they are gone while the store is in use.
  *
- * The store's directory may lie on a disk that dies, or be removed by mistake, while a majority of the nodes is elsewhere. The
- * next mount needs `store.conf`, and `lock` keeps a second one out.
+ * The store's directory may lie on a disk that dies, or be removed by mistake, while a majority of
+ * the nodes is elsewhere. The next mount needs `store.conf`, and `lock` keeps a second one out.
  *
- * Owns: a thread, which alone touches these files, for their disk may hang; the lock that it takes in place of a lost one. A
- * missing directory is not made: it may be on a disk that is not mounted.
+ * Owns: a thread, which alone touches these files, for their disk may hang; the lock that it takes
+ * in place of a lost one. A missing directory is not made: it may be on a disk that is not mounted.
  * Threading: any thread, but for new and free.
  */
 #pragma once

@@ -19,11 +19,11 @@ gboolean qfs_holds_replica(const char *node_dir) {
 /* ---- where the nodes are ---- */
 
 typedef struct {
-  char *at[QFS_NODES_MAX];       /* NULL: in its usual place */
-  char *refused[QFS_NODES_MAX];  /* where a copy of the store must not look by itself (store.h D4) */
-  gboolean read[QFS_NODES_MAX];  /* its copy of store.conf is known */
-  guint nodes, replicas;         /* as told last; 0: by nobody */
-  char *moved_from;              /* NULL: the store was here */
+  char *at[QFS_NODES_MAX];      /* NULL: in its usual place */
+  char *refused[QFS_NODES_MAX]; /* where a copy of the store must not look by itself (store.h D4) */
+  gboolean read[QFS_NODES_MAX]; /* its copy of store.conf is known */
+  guint nodes, replicas;        /* as told last; 0: by nobody */
+  char *moved_from;             /* NULL: the store was here */
 } Places;
 
 static void places_clear(Places *places) {
@@ -60,7 +60,8 @@ static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy)
   for (guint i = 0; i < copy->places; i++) {
     g_autofree char *known = place_of(places, dir, i);
     const char *told = copy->node_dirs[i];
-    if (told == NULL || strcmp(told, known) == 0 || qfs_holds_replica(known) || !may_be_there(copy, i))
+    if (told == NULL || strcmp(told, known) == 0 || qfs_holds_replica(known) ||
+        !may_be_there(copy, i))
       continue;
     char **place = copy->is_moved && !is_below(told, dir) ? &places->refused[i] : &places->at[i];
     if (*place != NULL && !qfs_holds_replica(told))
@@ -126,7 +127,8 @@ static char *name_missing(const Places *places) {
   return g_string_free(out, FALSE);
 }
 
-gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *out, gboolean *out_found, GError **error) {
+gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *out,
+                             gboolean *out_found, GError **error) {
   g_auto(Places) places = {0};
   Survey survey = {0};
   find_places(&places, dir, named);
@@ -143,13 +145,15 @@ gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *
   if (view == NULL || (!is_known && survey.agreeing < view->nodes / 2 + 1)) {
     g_autofree char *missing = name_missing(&places);
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
-                "store %s has no store.conf, and only %u of its %u nodes %s found, which do not tell what it was: mount the disks "
+                "store %s has no store.conf, and only %u of its %u nodes %s found, which do not "
+                "tell what it was: mount the disks "
                 "of the others, or name their directories, as in '-o %s'",
                 dir, survey.agreeing, view != NULL ? view->nodes : MAX(places.nodes, survey.places),
                 survey.agreeing == 1 ? "is" : "are", missing);
     return FALSE;
   }
-  *out = (QfsStoreConf){.nodes = view->nodes, .replicas = view->replicas, .places = MAX(view->nodes, survey.places)};
+  *out = (QfsStoreConf){
+      .nodes = view->nodes, .replicas = view->replicas, .places = MAX(view->nodes, survey.places)};
   g_strlcpy(out->uuid, view->store, sizeof out->uuid);
   out->is_moved = places.moved_from != NULL;
   out->directory = g_steal_pointer(&places.moved_from);
@@ -158,7 +162,8 @@ gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *
   return TRUE;
 }
 
-gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nodes, guint *out_replicas) {
+gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nodes,
+                         guint *out_replicas) {
   QfsStoreConf conf = {0};
   gboolean found = FALSE;
   if (!qfs_store_conf_read(dir, &conf, &found, NULL))
@@ -190,6 +195,8 @@ char *qfs_store_lost_advice(const char *dir, const char *node_dir) {
   const gboolean is_here = !copy.is_moved;
   qfs_store_conf_clear(&copy);
   if (is_here)
-    return g_strdup_printf("that one was in %s before this one; 'mv %s %s.new', then mount as now, brings it back", there, there, there);
+    return g_strdup_printf(
+        "that one was in %s before this one; 'mv %s %s.new', then mount as now, brings it back",
+        there, there, there);
   return g_strdup_printf("that one is mounted by '-o store=%s'", there);
 }

@@ -1,13 +1,15 @@
-/* crossing.h - every way to write a file crossed with every way to read it: who reads sees what somebody wrote.
+/* crossing.h - every way to write a file crossed with every way to read it: who reads sees what
+ * somebody wrote.
  *
- * A run consists of rounds. In each, one process writes one file in one way, and up to three others read it, each in
- * its own way, all drawn by lot from the seed. Each read is judged by the file's history (history.h): it shows versions
- * that were there while it lasted, none older than the last write that had returned before it began, or than what the
- * same reader saw before, and zeros only in holes. How much of it has to be of the same version is told by the table in
- * ways.c, for each way to write and to read.
+ * A run consists of rounds. In each, one process writes one file in one way, and up to three others
+ * read it, each in its own way, all drawn by lot from the seed. Each read is judged by the file's
+ * history (history.h): it shows versions that were there while it lasted, none older than the last
+ * write that had returned before it began, or than what the same reader saw before, and zeros only
+ * in holes. How much of it has to be of the same version is told by the table in ways.c, for each
+ * way to write and to read.
  *
- * With --ordinary everything is judged as `b` of that table, and zeros may follow the end of a file that is cut: ext4 and
- * tmpfs promise no more.
+ * With --ordinary everything is judged as `b` of that table, and zeros may follow the end of a file
+ * that is cut: ext4 and tmpfs promise no more.
  */
 #pragma once
 
@@ -27,9 +29,9 @@ typedef struct {
   const char *path;     /* of the file */
   const char *quorumfs; /* the program, for `quorumfs put`; NULL: there is none */
   gboolean ordinary;
-  gboolean has_direct;  /* O_DIRECT works there: on tmpfs since Linux 6.6 */
+  gboolean has_direct; /* O_DIRECT works there: on tmpfs since Linux 6.6 */
   guint64 seed;
-  guint32 size;         /* about which the sizes of this round are drawn */
+  guint32 size; /* about which the sizes of this round are drawn */
   History *history;
   Cell (*cell)[WAYS_MAX]; /* shared: of each way to write, and to read */
 } Crossing;
@@ -41,16 +43,17 @@ typedef struct {
   History *history;
   guint way;
   SimRandom random;
-  int fd;        /* kept from one change to the next, or -1 */
+  int fd; /* kept from one change to the next, or -1 */
   int fd_flags;
   guint8 *bytes; /* of FILE_MAX, aligned for O_DIRECT */
 } Writer;
 
 typedef struct {
   const char *name;
-  gboolean (*change)(Writer *writer); /* once; FALSE: the round is over, as the file or its history is full */
-  int flags;                          /* of open(2) */
-  const char *promises;               /* a letter for each way to read */
+  /* once; FALSE: the round is over, as the file or its history is full */
+  gboolean (*change)(Writer *writer);
+  int flags;            /* of open(2) */
+  const char *promises; /* a letter for each way to read */
 } WayToWrite;
 
 extern const WayToWrite ways_to_write[];
@@ -65,7 +68,8 @@ void write_first(const Crossing *crossing, guint way, guint64 seed);
 guint32 draw_size(Writer *writer);
 int writer_open(Writer *writer, int flags);
 void writer_close(Writer *writer);
-void write_all(Writer *writer, int fd, const guint8 *bytes, gsize len, gint64 offset); /* offset -1: write(2) */
+/* offset -1: write(2) */
+void write_all(Writer *writer, int fd, const guint8 *bytes, gsize len, gint64 offset);
 void fail(const char *what) G_GNUC_NORETURN;
 gboolean change_by_replacing(Writer *writer);
 gboolean change_by_pieces(Writer *writer);
@@ -85,8 +89,8 @@ gboolean change_by_fallocate(Writer *writer);
 
 typedef struct Reader Reader;
 
-/* What the bytes come through. Where the kernel cuts a file it clears the rest of the last page, under the hands of who
- * copies from that. */
+/* What the bytes come through. Where the kernel cuts a file it clears the rest of the last page,
+ * under the hands of who copies from that. */
 typedef enum {
   THROUGH_REQUESTS, /* O_DIRECT */
   THROUGH_PAGES,    /* those that truncate(2) cuts */
@@ -109,12 +113,12 @@ void read_for(const Crossing *crossing, guint way_to_write, guint way, guint64 s
 /* What one read may have seen. */
 typedef struct {
   const Crossing *crossing;
-  guint way_to_write, way;        /* the cell that it counts for */
-  guint32 open_from, open_to;     /* versions that were there while the descriptor was opened */
+  guint way_to_write, way;    /* the cell that it counts for */
+  guint32 open_from, open_to; /* versions that were there while the descriptor was opened */
   gint64 began_us;
-  guint32 finished;               /* when it began to be read: later ones were being written */
-  guint32 from, to;               /* versions that were there while it was read */
-  guint32 shown;                  /* the latest one that was read whole: who reads again sees none before it */
+  guint32 finished; /* when it began to be read: later ones were being written */
+  guint32 from, to; /* versions that were there while it was read */
+  guint32 shown;    /* the latest one that was read whole: who reads again sees none before it */
   gboolean wrong;
 } Look;
 
@@ -125,7 +129,8 @@ void judge_absence(Look *look);
 /* A mapping has no page there. */
 void judge_bus_error(Look *look, guint32 offset);
 void judge_error(Look *look, const char *call);
-/* Column n_ways_to_read is for what a writer is told himself. FALSE: enough of this cell was reported. */
+/* Column n_ways_to_read is for what a writer is told himself. FALSE: enough of this cell was
+ * reported. */
 gboolean count_wrong(const Crossing *crossing, guint way_to_write, guint way);
 
 G_END_DECLS

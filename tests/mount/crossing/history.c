@@ -121,7 +121,8 @@ guint32 history_finished(const History *h) {
 }
 
 /* Bytes that are as version `by` writes them there; 0: zeros. */
-static gsize match_extent(const History *h, guint32 by, guint32 offset, const guint8 *bytes, gsize len) {
+static gsize match_extent(const History *h, guint32 by, guint32 offset, const guint8 *bytes,
+                          gsize len) {
   for (gsize i = 0; i < len;) {
     const guint32 at = offset + (guint32)i;
     const gsize n = MIN(8 - at % 8, len - i);
@@ -137,8 +138,8 @@ static gsize match_extent(const History *h, guint32 by, guint32 offset, const gu
   return len;
 }
 
-gsize version_match(const History *h, const Version *version, guint32 offset, const guint8 *bytes, gsize len,
-                    guint32 zeros_to) {
+gsize version_match(const History *h, const Version *version, guint32 offset, const guint8 *bytes,
+                    gsize len, guint32 zeros_to) {
   gsize matched = 0;
   for (guint i = 0; i < version->n_extents && matched < len; i++) {
     const guint32 at = offset + (guint32)matched, end = extent_end(version, i);
@@ -156,7 +157,8 @@ gsize version_match(const History *h, const Version *version, guint32 offset, co
   return matched;
 }
 
-guint32 history_find_writer(const History *h, guint32 offset, const guint8 *bytes, gsize len, gsize *out_len) {
+guint32 history_find_writer(const History *h, guint32 offset, const guint8 *bytes, gsize len,
+                            gsize *out_len) {
   guint32 found = 0;
   *out_len = match_extent(h, 0, offset, bytes, len);
   for (guint32 by = history_begun(h); by > 0 && *out_len < len; by--) {

@@ -1,15 +1,18 @@
 /* history.h - the versions that one file went through, shared by its writer and its readers.
  *
- * Owns: what each version consists of, and the bytes that tell who wrote them. Leaves to judge.c what a reader may see.
+ * Owns: what each version consists of, and the bytes that tell who wrote them. Leaves to judge.c
+ * what a reader may see.
  *
- * A file has one writer at a time, so that its versions are a sequence. The writer drafts the version that a system call
- * will make, publishes it as begun, makes the call, and marks it finished. A reader notes what was finished when it
- * began and what was begun when it ended: it may have seen these versions and those between them, and no others.
+ * A file has one writer at a time, so that its versions are a sequence. The writer drafts the
+ * version that a system call will make, publishes it as begun, makes the call, and marks it
+ * finished. A reader notes what was finished when it began and what was begun when it ended: it may
+ * have seen these versions and those between them, and no others.
  *
- * Each byte follows from the version that wrote it, the round, and where it lies, and none is 0: a few of them tell who
- * wrote them, and a zero is a hole, or nobody's.
+ * Each byte follows from the version that wrote it, the round, and where it lies, and none is 0: a
+ * few of them tell who wrote them, and a zero is a hole, or nobody's.
  *
- * Threading: the writer's functions are for the one writer; the readers' for any process, of published versions.
+ * Threading: the writer's functions are for the one writer; the readers' for any process, of
+ * published versions.
  */
 #pragma once
 
@@ -34,10 +37,10 @@ typedef struct {
 
 typedef struct {
   State state;
-  gboolean cut;      /* by truncate(2), to less */
-  guint way;         /* index in `ways`: how it was made */
-  guint file;        /* raised when the name leads to another file: what was open stays as it was */
-  guint put;         /* raised by `quorumfs put` as well: what was open may stay as it was, or follow */
+  gboolean cut; /* by truncate(2), to less */
+  guint way;    /* index in `ways`: how it was made */
+  guint file;   /* raised when the name leads to another file: what was open stays as it was */
+  guint put;    /* raised by `quorumfs put` as well: what was open may stay as it was, or follow */
   gint64 begun_us;
   gint64 finished_us; /* 0: under way */
   guint32 size;
@@ -58,10 +61,12 @@ void history_restart(History *h, guint32 round);
 
 /* --- for the writer --- */
 
-/* A copy of the newest version, to be changed. Several may be drafted before they begin. NULL: the round is full. */
+/* A copy of the newest version, to be changed. Several may be drafted before they begin. NULL: the
+ * round is full. */
 Version *history_draft(History *h, guint way);
 guint32 history_number(const History *h, const Version *version);
-/* Bytes [offset, offset + len) become those of version `by`, 0: zeros; between the end and `offset` there is a hole. */
+/* Bytes [offset, offset + len) become those of version `by`, 0: zeros; between the end and `offset`
+ * there is a hole. */
 void version_write(Version *version, guint32 offset, guint32 len, guint32 by);
 void version_truncate(Version *version, guint32 size);
 /* Has it nearly as many extents as it may have? The next change should then replace all of it. */
@@ -76,11 +81,13 @@ void history_fill(const History *h, guint32 by, guint32 offset, guint8 *bytes, g
 
 guint32 history_begun(const History *h);
 guint32 history_finished(const History *h);
-/* How many of the bytes from `offset` on are this version's. Zeros may follow its end, up to `zeros_to`. */
-gsize version_match(const History *h, const Version *version, guint32 offset, const guint8 *bytes, gsize len,
-                    guint32 zeros_to);
-/* Which version wrote the bytes from `offset` on, and how many; the newest one where few bytes fit several. 0: zeros, or
- * a byte of nobody. */
-guint32 history_find_writer(const History *h, guint32 offset, const guint8 *bytes, gsize len, gsize *out_len);
+/* How many of the bytes from `offset` on are this version's. Zeros may follow its end, up to
+ * `zeros_to`. */
+gsize version_match(const History *h, const Version *version, guint32 offset, const guint8 *bytes,
+                    gsize len, guint32 zeros_to);
+/* Which version wrote the bytes from `offset` on, and how many; the newest one where few bytes fit
+ * several. 0: zeros, or a byte of nobody. */
+guint32 history_find_writer(const History *h, guint32 offset, const guint8 *bytes, gsize len,
+                            gsize *out_len);
 
 G_END_DECLS

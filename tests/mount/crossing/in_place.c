@@ -29,8 +29,9 @@ static Range whole_of(const Version *version) {
   return (Range){.len = version->size};
 }
 
-/* Somewhere in the file, also around the borders of pages; now and then at its end or beyond. What is written by several puts
- * begins at a border, and then they part at borders, too: else a reader may find a page of which one has written half. */
+/* Somewhere in the file, also around the borders of pages; now and then at its end or beyond. What
+ * is written by several puts begins at a border, and then they part at borders, too: else a reader
+ * may find a page of which one has written half. */
 static Range draw_range(Writer *w) {
   const guint32 size = newest(w)->size;
   if (size == 0)
@@ -40,9 +41,11 @@ static Range draw_range(Writer *w) {
   const gboolean grows = size < limit_of(w) && sim_random_percent(&w->random, 20);
   Range range = {.offset = sim_random_below(&w->random, size)};
   if (grows)
-    range.offset = size + (sim_random_percent(&w->random, 50) ? 0 : sim_random_below(&w->random, 2 * PAGE));
+    range.offset =
+        size + (sim_random_percent(&w->random, 50) ? 0 : sim_random_below(&w->random, 2 * PAGE));
   else if (sim_random_percent(&w->random, 50))
-    range.offset = MIN(MAX(range.offset / PAGE * PAGE, 1) - sim_random_below(&w->random, 2), size - 1);
+    range.offset =
+        MIN(MAX(range.offset / PAGE * PAGE, 1) - sim_random_below(&w->random, 2), size - 1);
   range.len = (guint32)sim_random_spread(&w->random, 1, MAX(size / 2, 1));
   if (!grows)
     range.len = MIN(range.len, size - range.offset);
@@ -52,7 +55,8 @@ static Range draw_range(Writer *w) {
 }
 
 static Range aligned(Range range) {
-  const guint32 start = range.offset / PAGE * PAGE, end = (range.offset + range.len + PAGE - 1) / PAGE * PAGE;
+  const guint32 start = range.offset / PAGE * PAGE,
+                end = (range.offset + range.len + PAGE - 1) / PAGE * PAGE;
   return (Range){.offset = start, .len = end - start};
 }
 
@@ -131,9 +135,12 @@ gboolean change_by_aio(Writer *w) {
   const guint32 n = MIN(range.len / PAGE, 1 + sim_random_below(&w->random, AIO_MAX));
   struct iocb requests[AIO_MAX], *list[AIO_MAX];
   for (guint32 i = 0; i < n; i++) {
-    const guint32 start = range.len / PAGE * i / n * PAGE, end = range.len / PAGE * (i + 1) / n * PAGE;
-    requests[i] = (struct iocb){.aio_fildes = (guint32)fd, .aio_lio_opcode = IOCB_CMD_PWRITE,
-                                .aio_buf = (guint64)(gsize)(w->bytes + start), .aio_nbytes = end - start,
+    const guint32 start = range.len / PAGE * i / n * PAGE,
+                  end = range.len / PAGE * (i + 1) / n * PAGE;
+    requests[i] = (struct iocb){.aio_fildes = (guint32)fd,
+                                .aio_lio_opcode = IOCB_CMD_PWRITE,
+                                .aio_buf = (guint64)(gsize)(w->bytes + start),
+                                .aio_nbytes = end - start,
                                 .aio_offset = range.offset + start};
     list[i] = &requests[i];
   }
@@ -192,7 +199,8 @@ gboolean change_by_fallocate(Writer *w) {
   else
     version_write(version, range.offset, range.len, 0);
   history_begin(w->history);
-  if (fallocate(fd, grows ? 0 : FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.offset, range.len) != 0)
+  if (fallocate(fd, grows ? 0 : FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, range.offset,
+                range.len) != 0)
     fail("fallocate");
   history_finish(w->history);
   return TRUE;
@@ -202,7 +210,8 @@ gboolean change_by_truncate(Writer *w) {
   const guint32 size = newest(w)->size;
   if (size == 0 || version_is_crowded(newest(w)) || sim_random_percent(&w->random, 40))
     return change_in_place(w);
-  const guint32 to = sim_random_percent(&w->random, 60) ? sim_random_below(&w->random, size) : draw_size(w);
+  const guint32 to =
+      sim_random_percent(&w->random, 60) ? sim_random_below(&w->random, size) : draw_size(w);
   const int fd = sim_random_percent(&w->random, 50) ? writer_open(w, O_WRONLY) : -1;
   Version *version = history_draft(w->history, w->way);
   if (version == NULL)

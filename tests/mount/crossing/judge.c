@@ -15,8 +15,8 @@ static const Version *version_at(const Look *look, guint32 i) {
   return &look->crossing->history->version[i];
 }
 
-/* May version `i` be seen through this descriptor? What it opened stays what it is when the name leads to another file;
- * after `quorumfs put` it may stay or follow. */
+/* May version `i` be seen through this descriptor? What it opened stays what it is when the name
+ * leads to another file; after `quorumfs put` it may stay or follow. */
 static gboolean is_reachable(const Look *look, guint32 i) {
   const Version *version = version_at(look, i), *opened = version_at(look, look->open_to);
   if (version->file > opened->file)
@@ -33,7 +33,8 @@ static char promise_of(const Look *look) {
     return 'b';
   const char *least = from_least + 3;
   for (guint32 i = look->finished + 1; i <= look->to; i++)
-    least = MIN(least, strchr(from_least, ways_to_write[version_at(look, i)->way].promises[2 * look->way]));
+    least = MIN(
+        least, strchr(from_least, ways_to_write[version_at(look, i)->way].promises[2 * look->way]));
   return *least;
 }
 
@@ -41,13 +42,15 @@ static char promise_of(const Look *look) {
 static gboolean is_left_empty(const Look *look, guint32 i) {
   const Version *version = version_at(look, i);
   const gint64 end_us = version->finished_us != 0 ? version->finished_us : g_get_monotonic_time();
-  return i > 0 && version_at(look, i - 1)->state == STATE_ABSENT && end_us - version->begun_us >= PAUSE_US;
+  return i > 0 && version_at(look, i - 1)->state == STATE_ABSENT &&
+         end_us - version->begun_us >= PAUSE_US;
 }
 
 static gboolean may_show(const Look *look, guint32 i, char promise) {
   const State state = version_at(look, i)->state;
   return is_reachable(look, i) &&
-         (state == STATE_VALUE || (state == STATE_PASSING && (promise != 'w' || is_left_empty(look, i))));
+         (state == STATE_VALUE ||
+          (state == STATE_PASSING && (promise != 'w' || is_left_empty(look, i))));
 }
 
 /* Up to where zeros may follow the end of a version. */
@@ -62,13 +65,15 @@ static guint32 zeros_to(const Look *look, const Version *version) {
 
 static gsize match(const Look *look, guint32 i, guint32 offset, const guint8 *bytes, gsize len) {
   const Version *version = version_at(look, i);
-  return version_match(look->crossing->history, version, offset, bytes, len, zeros_to(look, version));
+  return version_match(look->crossing->history, version, offset, bytes, len,
+                       zeros_to(look, version));
 }
 
 /* --- what is reported --- */
 
 gboolean count_wrong(const Crossing *crossing, guint way_to_write, guint way) {
-  return __atomic_fetch_add(&crossing->cell[way_to_write][way].wrong, 1, __ATOMIC_SEQ_CST) < SHOWN_MAX;
+  return __atomic_fetch_add(&crossing->cell[way_to_write][way].wrong, 1, __ATOMIC_SEQ_CST) <
+         SHOWN_MAX;
 }
 
 /* The first and the last ones that may be seen. */
@@ -84,11 +89,13 @@ static void describe_versions(const Look *look, GString *text) {
     }
     const Version *version = version_at(look, i);
     static const char *const states[] = {"", ", not yet written", ", absent"};
-    g_string_append_printf(text, "\n  version %u by %s: %u bytes%s, begun %" G_GINT64_FORMAT " us ago", i,
+    g_string_append_printf(text,
+                           "\n  version %u by %s: %u bytes%s, begun %" G_GINT64_FORMAT " us ago", i,
                            ways_to_write[version->way].name, version->size, states[version->state],
                            now_us - version->begun_us);
     if (version->finished_us != 0)
-      g_string_append_printf(text, ", finished %" G_GINT64_FORMAT " us ago", now_us - version->finished_us);
+      g_string_append_printf(text, ", finished %" G_GINT64_FORMAT " us ago",
+                             now_us - version->finished_us);
   }
 }
 
@@ -99,9 +106,10 @@ static void report(Look *look, const char *format, ...) {
   if (!count_wrong(crossing, look->way_to_write, look->way))
     return;
   g_autoptr(GString) text = g_string_new(NULL);
-  g_string_append_printf(text, "WRONG: %s read by %s, size %u, seed %" G_GUINT64_FORMAT ", round %u: ",
-                         ways_to_write[look->way_to_write].name, ways_to_read[look->way].name, crossing->size,
-                         crossing->seed, crossing->history->round);
+  g_string_append_printf(text,
+                         "WRONG: %s read by %s, size %u, seed %" G_GUINT64_FORMAT ", round %u: ",
+                         ways_to_write[look->way_to_write].name, ways_to_read[look->way].name,
+                         crossing->size, crossing->seed, crossing->history->round);
   va_list args;
   va_start(args, format);
   g_string_append_vprintf(text, format, args);
@@ -113,7 +121,8 @@ static void report(Look *look, const char *format, ...) {
 }
 
 /* The bytes at `at` that one version wrote, or nobody. Returns where they end. */
-static gsize describe_run(const Look *look, guint32 offset, const guint8 *bytes, gsize len, gsize at, GString *text) {
+static gsize describe_run(const Look *look, guint32 offset, const guint8 *bytes, gsize len,
+                          gsize at, GString *text) {
   gsize n;
   const guint32 by =
       history_find_writer(look->crossing->history, offset + (guint32)at, bytes + at, len - at, &n);
@@ -126,20 +135,22 @@ static gsize describe_run(const Look *look, guint32 offset, const guint8 *bytes,
   return at + n;
 }
 
-static void report_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gsize wrong_at, gboolean ended) {
+static void report_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gsize wrong_at,
+                         gboolean ended) {
   g_autoptr(GString) runs = g_string_new(NULL);
   gsize at = 0;
   for (guint i = 0; at < len && i < 8; i++)
     at = describe_run(look, offset, bytes, len, at, runs);
-  report(look, "%zu bytes%s from byte %u:%s%s wrong from byte %zu", len, ended ? " and the end" : "", offset, runs->str,
-         at < len ? " ...," : "", offset + wrong_at);
+  report(look, "%zu bytes%s from byte %u:%s%s wrong from byte %zu", len,
+         ended ? " and the end" : "", offset, runs->str, at < len ? " ...," : "",
+         offset + wrong_at);
 }
 
 /* --- judgements --- */
 
 /* All of one version? Sets how far the best one goes. */
-static gboolean is_whole(Look *look, char promise, guint32 offset, const guint8 *bytes, gsize len, gboolean ended,
-                         gsize *out_matched) {
+static gboolean is_whole(Look *look, char promise, guint32 offset, const guint8 *bytes, gsize len,
+                         gboolean ended, gsize *out_matched) {
   *out_matched = 0;
   for (guint32 i = look->open_from; i <= look->to; i++) {
     if (!may_show(look, i, promise))
@@ -155,8 +166,8 @@ static gboolean is_whole(Look *look, char promise, guint32 offset, const guint8 
   return FALSE;
 }
 
-/* Where a read(2) may have stopped that began at `offset` and got no further than `end`: at the end of a page, or of a
- * version, as the file may have grown when the next one followed. */
+/* Where a read(2) may have stopped that began at `offset` and got no further than `end`: at the end
+ * of a page, or of a version, as the file may have grown when the next one followed. */
 static guint32 last_stop(const Look *look, guint32 offset, guint32 end) {
   guint32 stop = MAX(end - end % PAGE, offset);
   for (guint32 i = look->open_from; i <= look->to; i++)
@@ -165,18 +176,21 @@ static guint32 last_stop(const Look *look, guint32 offset, guint32 end) {
   return stop;
 }
 
-/* How many bytes from `offset` on are of a single version; with `p`, up to where a read may have stopped. */
-static gsize piece_of(const Look *look, char promise, guint32 offset, const guint8 *bytes, gsize len) {
+/* How many bytes from `offset` on are of a single version; with `p`, up to where a read may have
+ * stopped. */
+static gsize piece_of(const Look *look, char promise, guint32 offset, const guint8 *bytes,
+                      gsize len) {
   gsize best = 0;
   for (guint32 i = look->open_from; i <= look->to; i++)
     if (may_show(look, i, promise))
       best = MAX(best, match(look, i, offset, bytes, len));
-  return promise == 'b' || best == len ? best : last_stop(look, offset, offset + (guint32)best) - offset;
+  return promise == 'b' || best == len ? best
+                                       : last_stop(look, offset, offset + (guint32)best) - offset;
 }
 
 /* Each byte of one of them, or each page? */
-static gboolean is_pieced(const Look *look, char promise, guint32 offset, const guint8 *bytes, gsize len,
-                          gboolean ended, gsize *out_matched) {
+static gboolean is_pieced(const Look *look, char promise, guint32 offset, const guint8 *bytes,
+                          gsize len, gboolean ended, gsize *out_matched) {
   gsize matched = 0, piece = 1;
   while (matched < len && piece > 0) {
     piece = piece_of(look, promise, offset + (guint32)matched, bytes + matched, len - matched);
@@ -201,7 +215,8 @@ void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gbo
   report_bytes(look, offset, bytes, len, matched, ended);
 }
 
-/* The size that is told may be the former one until the write returns, also to who has read the bytes already. */
+/* The size that is told may be the former one until the write returns, also to who has read the
+ * bytes already. */
 void judge_size(Look *look, gint64 size) {
   const gboolean between = promise_of(look) == 'b';
   Look told = *look;

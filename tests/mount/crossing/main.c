@@ -1,4 +1,5 @@
-/* main.c - rounds of writers and readers of one file, and what came of them: see crossing.h, and --help. */
+/* main.c - rounds of writers and readers of one file, and what came of them: see crossing.h, and
+ * --help. */
 #include "crossing.h"
 
 #include <errno.h>
@@ -12,9 +13,11 @@
 
 #define READERS_MAX 3
 
-/* Around what is stored in the record (64 KiB, 16 KiB of an end), pages, chunks (64 KiB), and one write(2). */
-static const guint32 sizes[] = {1,     20,    255,   256,   257,    900,    4095,   4096,   4097,    8192,   12289,
-                                16383, 16384, 16385, 65535, 65536, 65537, 131072, 200001, 1044480};
+/* Around what is stored in the record (64 KiB, 16 KiB of an end), pages, chunks (64 KiB), and one
+ * write(2). */
+static const guint32 sizes[] = {1,     20,    255,   256,    257,    900,    4095,
+                                4096,  4097,  8192,  12289,  16383,  16384,  16385,
+                                65535, 65536, 65537, 131072, 200001, 1044480};
 
 static int round_ms = 200;
 static gint64 seconds = 20, seed_option = -1, size_option;
@@ -24,7 +27,8 @@ static gboolean ordinary;
 static const GOptionEntry options[] = {
     {"seconds", 0, 0, G_OPTION_ARG_INT64, &seconds, "How long (20)", "N"},
     {"round", 0, 0, G_OPTION_ARG_INT, &round_ms, "How long one file is written (200)", "MS"},
-    {"seed", 0, 0, G_OPTION_ARG_INT64, &seed_option, "What the lots are drawn from; else by the clock", "N"},
+    {"seed", 0, 0, G_OPTION_ARG_INT64, &seed_option,
+     "What the lots are drawn from; else by the clock", "N"},
     {"writer", 0, 0, G_OPTION_ARG_STRING, &writer_option, "Only this way to write", "NAME"},
     {"reader", 0, 0, G_OPTION_ARG_STRING, &reader_option, "Only these ways to read", "NAME,..."},
     {"size", 0, 0, G_OPTION_ARG_INT64, &size_option, "Only files of about this size", "BYTES"},
@@ -40,7 +44,8 @@ static pid_t fork_or_fail(void) {
 }
 
 /* One file. FALSE: a process failed, that is, a call of the writer did. */
-static gboolean run_round(Crossing *crossing, guint way, const guint *readers, guint n_readers, guint64 seed) {
+static gboolean run_round(Crossing *crossing, guint way, const guint *readers, guint n_readers,
+                          guint64 seed) {
   history_restart(crossing->history, crossing->history->round + 1);
   write_first(crossing, way, seed);
   for (guint i = 0; i < n_readers; i++)
@@ -59,9 +64,10 @@ static gboolean run_round(Crossing *crossing, guint way, const guint *readers, g
     if (child == writer)
       __atomic_store_n(&crossing->history->stop, 1, __ATOMIC_SEQ_CST);
     if (status != 0) {
-      fprintf(stderr, "WRONG: a %s of %s ended with status %x, size %u, seed %" G_GUINT64_FORMAT "\n",
-              child == writer ? "writer" : "reader", ways_to_write[way].name, (guint)status, crossing->size,
-              crossing->seed);
+      fprintf(stderr,
+              "WRONG: a %s of %s ended with status %x, size %u, seed %" G_GUINT64_FORMAT "\n",
+              child == writer ? "writer" : "reader", ways_to_write[way].name, (guint)status,
+              crossing->size, crossing->seed);
       good = FALSE;
     }
   }
@@ -75,8 +81,8 @@ static char *text_of_cell(const Cell *cell) {
   return cell->passes > 0 ? g_strdup_printf("%" G_GINT64_FORMAT, cell->passes) : g_strdup(".");
 }
 
-/* A row for each way to write: reads by each way to read, and before them how many were wrong. TRUE: all were right, and
- * there were some. */
+/* A row for each way to write: reads by each way to read, and before them how many were wrong.
+ * TRUE: all were right, and there were some. */
 static gboolean print_cells(const Crossing *crossing) {
   gint64 wrong = 0, reads = 0;
   printf("%-12s", "wrong/reads");
@@ -96,8 +102,8 @@ static gboolean print_cells(const Crossing *crossing) {
     if (reads > reads_before || wrong > wrong_before)
       printf("%-12s%s\n", ways_to_write[w].name, row->str);
   }
-  printf("%" G_GINT64_FORMAT " reads, %" G_GINT64_FORMAT " wrong, seed %" G_GUINT64_FORMAT "\n", reads, wrong,
-         crossing->seed);
+  printf("%" G_GINT64_FORMAT " reads, %" G_GINT64_FORMAT " wrong, seed %" G_GUINT64_FORMAT "\n",
+         reads, wrong, crossing->seed);
   return wrong == 0 && reads > 0;
 }
 
@@ -126,10 +132,14 @@ static gboolean has_direct(const char *path) {
   return fd >= 0;
 }
 
-/* Of a round: those that were asked for, or one by turns, so that every pair meets, and others by lot. */
-static guint choose_readers(const Crossing *crossing, SimRandom *random, guint turn, guint *readers) {
+/* Of a round: those that were asked for, or one by turns, so that every pair meets, and others by
+ * lot. */
+static guint choose_readers(const Crossing *crossing, SimRandom *random, guint turn,
+                            guint *readers) {
   g_auto(GStrv) names = reader_option != NULL ? g_strsplit(reader_option, ",", READERS_MAX) : NULL;
-  const guint wanted = names != NULL ? g_strv_length(names) : sim_random_percent(random, 20) ? 1 : READERS_MAX;
+  const guint wanted = names != NULL                    ? g_strv_length(names)
+                       : sim_random_percent(random, 20) ? 1
+                                                        : READERS_MAX;
   guint n = 0;
   for (guint i = 0; i < wanted; i++) {
     const guint lot = sim_random_below(random, n_ways_to_read);
@@ -142,7 +152,8 @@ static guint choose_readers(const Crossing *crossing, SimRandom *random, guint t
 static gboolean run_nth_round(Crossing *crossing, SimRandom *random, guint i) {
   const guint way = writer_option != NULL ? index_of_writer(writer_option) : i % n_ways_to_write;
   guint readers[READERS_MAX];
-  const guint n = choose_readers(crossing, random, writer_option != NULL ? i : way + i / n_ways_to_write, readers);
+  const guint n = choose_readers(crossing, random,
+                                 writer_option != NULL ? i : way + i / n_ways_to_write, readers);
   const guint32 size = sizes[sim_random_below(random, G_N_ELEMENTS(sizes))];
   crossing->size = size_option > 0 ? (guint32)size_option : size;
   const guint64 seed = sim_random_u64(random);
@@ -160,8 +171,8 @@ int main(int argc, char **argv) {
   setvbuf(stdout, NULL, _IOLBF, 0);
   Crossing crossing = {.quorumfs = quorumfs, .ordinary = ordinary, .history = history_new()};
   crossing.seed = seed_option >= 0 ? (guint64)seed_option : (guint64)g_get_real_time() % 1000000000;
-  crossing.cell =
-      mmap(NULL, WAYS_MAX * sizeof *crossing.cell, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  crossing.cell = mmap(NULL, WAYS_MAX * sizeof *crossing.cell, PROT_READ | PROT_WRITE,
+                       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (crossing.cell == MAP_FAILED)
     fail("mmap");
   g_autofree char *path = g_build_filename(argv[1], "crossed", NULL);

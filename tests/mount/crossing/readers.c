@@ -26,8 +26,8 @@ struct Reader {
   gint64 position; /* where reading on goes on */
   guint8 *map;     /* NULL: none */
   gsize map_len;
-  int copy;        /* a memfd that sendfile writes to */
-  guint8 *bytes;   /* of FILE_MAX, aligned for O_DIRECT */
+  int copy;      /* a memfd that sendfile writes to */
+  guint8 *bytes; /* of FILE_MAX, aligned for O_DIRECT */
 };
 
 /* --- descriptors --- */
@@ -48,8 +48,8 @@ static void reader_begins(Reader *r) {
   r->look.from = MAX(r->look.finished, r->look.shown);
 }
 
-/* Through the last descriptor a value of several writes was perhaps seen while it grew. Who opens the file anew is given the one
- * before, until it is finished. */
+/* Through the last descriptor a value of several writes was perhaps seen while it grew. Who opens
+ * the file anew is given the one before, until it is finished. */
 static void forget_pieces(Reader *r) {
   const guint32 shown = r->look.shown;
   if (ways_to_write[r->history->version[shown].way].change == change_by_pieces)
@@ -74,8 +74,8 @@ static gboolean reader_open(Reader *r, int flags) {
   return FALSE;
 }
 
-/* A descriptor that stays open for some passes. What was opened beside a value of several writes may begin with the one
- * before: the first pass counts from the open on. */
+/* A descriptor that stays open for some passes. What was opened beside a value of several writes
+ * may begin with the one before: the first pass counts from the open on. */
 static gboolean reader_keep(Reader *r, int flags) {
   if (r->fd < 0 || r->passes == 0 || r->look.wrong) {
     r->look.wrong = FALSE;
@@ -107,12 +107,14 @@ static gsize draw_piece(Reader *r) {
   return pieces[sim_random_below(&r->random, G_N_ELEMENTS(pieces))];
 }
 
-/* read(2) from `offset` to the end; at most so much at once, each up to a border of pages. FALSE: failed. */
+/* read(2) from `offset` to the end; at most so much at once, each up to a border of pages. FALSE:
+ * failed. */
 static gboolean read_on(Reader *r, gint64 offset, gsize piece, gsize *out_len) {
   const gboolean direct = (fcntl(r->fd, F_GETFL) & O_DIRECT) != 0;
   gsize len = 0;
   gssize n;
-  while ((n = read(r->fd, r->bytes + len, MIN(piece - ((gsize)offset + len) % PAGE, FILE_MAX - len))) > 0) {
+  while ((n = read(r->fd, r->bytes + len,
+                   MIN(piece - ((gsize)offset + len) % PAGE, FILE_MAX - len))) > 0) {
     len += (gsize)n;
     if (direct && n % PAGE != 0) /* the end; ext4 reads nothing unaligned */
       break;
@@ -183,7 +185,8 @@ static gboolean look_at_size(Reader *r, struct stat *out) {
   return TRUE;
 }
 
-/* As tail -f does it: looks at the size, reads what is new, and begins anew when the file became shorter. */
+/* As tail -f does it: looks at the size, reads what is new, and begins anew when the file became
+ * shorter. */
 static void pass_on(Reader *r) {
   if (!reader_keep(r, O_RDONLY))
     return;
@@ -309,23 +312,28 @@ static void pass_map_kept(Reader *r) {
 /* --- the table --- */
 
 const WayToRead ways_to_read[] = {
-    {"open", pass_open, THROUGH_PAGES},          /* and read(2) to the end, in pieces of 4 KiB to all, and close */
-    {"direct", pass_direct, THROUGH_REQUESTS},   /* the same with O_DIRECT */
-    {"stat-read", pass_stat, THROUGH_PAGES},     /* stat(2), open, and read as many bytes */
-    {"kept", pass_kept, THROUGH_PAGES},          /* a descriptor that stays open: one pread(2) of all */
+    /* and read(2) to the end, in pieces of 4 KiB to all, and close */
+    {"open", pass_open, THROUGH_PAGES},
+    {"direct", pass_direct, THROUGH_REQUESTS}, /* the same with O_DIRECT */
+    {"stat-read", pass_stat, THROUGH_PAGES},   /* stat(2), open, and read as many bytes */
+    {"kept", pass_kept, THROUGH_PAGES}, /* a descriptor that stays open: one pread(2) of all */
     {"kept-rdwr", pass_kept_both, THROUGH_PAGES}, /* opened for reading and writing */
     {"kept-direct", pass_kept_direct, THROUGH_REQUESTS},
-    {"kept-again", pass_again, THROUGH_PAGES},   /* back to the beginning, and read(2) to the end */
-    {"tail", pass_on, THROUGH_PAGES},            /* goes on where it was, as tail -f does */
+    {"kept-again", pass_again, THROUGH_PAGES}, /* back to the beginning, and read(2) to the end */
+    {"tail", pass_on, THROUGH_PAGES},          /* goes on where it was, as tail -f does */
     {"sendfile", pass_sendfile, THROUGH_A_MAP},
     {"map-shared", pass_map_shared, THROUGH_A_MAP}, /* open, fstat, mmap */
     {"map-private", pass_map_private, THROUGH_A_MAP},
-    {"map-kept", pass_map_kept, THROUGH_A_MAP},  /* a mapping that stays, and fstat */
+    {"map-kept", pass_map_kept, THROUGH_A_MAP}, /* a mapping that stays, and fstat */
 };
 const guint n_ways_to_read = G_N_ELEMENTS(ways_to_read);
 
 void read_for(const Crossing *crossing, guint way_to_write, guint way, guint64 seed) {
-  Reader r = {.crossing = crossing, .history = crossing->history, .random = {.state = seed}, .fd = -1, .copy = -1};
+  Reader r = {.crossing = crossing,
+              .history = crossing->history,
+              .random = {.state = seed},
+              .fd = -1,
+              .copy = -1};
   r.look = (Look){.crossing = crossing, .way_to_write = way_to_write, .way = way};
   signal(SIGBUS, bus_error);
   r.copy = memfd_create("copy", 0);

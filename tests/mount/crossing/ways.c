@@ -6,13 +6,16 @@
  *   b  each byte is of one; the end is between the ends of these versions
  *
  * Why not more:
- *   - `>` takes the pages away from who has the file open already, and from mappings, as on ext4. Who opens it beside a
- *     `>` reads a whole value.
- *   - The kernel copies into the pages of O_RDWR and of mappings while others copy out of them, as on ext4.
- *   - An open with O_TRUNC waits for who is reading, and a reader of a new file for its first write, but for nobody who
- *     stands still for 100 ms: such a reader gets `b`, and such a writer's new file is seen empty.
+ *   - `>` takes the pages away from who has the file open already, and from mappings, as on ext4.
+ *     Who opens it beside a `>` reads a whole value.
+ *   - The kernel copies into the pages of O_RDWR and of mappings while others copy out of them, as
+ *     on ext4.
+ *   - An open with O_TRUNC waits for who is reading, and a reader of a new file for its first
+ *     write, but for nobody who stands still for 100 ms: such a reader gets `b`, and such a
+ *     writer's new file is seen empty.
  *   - What is written by several requests (aio, copy) grows in steps, which stat(2) tells.
- *   - A new file is published with its first write; an open with O_RDWR needs one that is there, and may find it empty.
+ *   - A new file is published with its first write; an open with O_RDWR needs one that is there,
+ *     and may find it empty.
  */
 #include "crossing.h"
 
@@ -33,27 +36,37 @@
  *                                                       | | | | | | | | | | map-private
  *                                                       | | | | | | | | | | | map-kept */
 const WayToWrite ways_to_write[] = {
-    {"replace", change_by_replacing, O_WRONLY,            "w w w b b w b b b b b b"}, /* `>` and one write(2) */
-    {"replace-rdwr", change_by_replacing, O_RDWR,         "b b b b b b b b b b b b"},
-    {"pieces", change_by_pieces, O_WRONLY,                "w w w b b w b b b b b b"}, /* `>` and several */
-    {"append", change_by_append, O_WRONLY | O_APPEND,     "w w w w w w w w w w w w"}, /* `>>` */
-    {"append-rdwr", change_by_append, O_RDWR | O_APPEND,  "b b b b b b b b b b b b"},
-    {"wronly", change_in_place, O_WRONLY,                 "p p p p p p p b p b b b"},
-    {"wronly-sync", change_in_place, O_WRONLY | O_SYNC,   "p p p p p p p b p b b b"},
-    {"rdwr", change_in_place, O_RDWR,                     "b b b b b b b b b b b b"},
-    {"rdwr-dsync", change_in_place, O_RDWR | O_DSYNC,     "b b b b b b b b b b b b"},
-    {"direct", change_in_place, O_WRONLY | O_DIRECT,      "p p p p p p p b p b b b"},
-    {"direct-rdwr", change_in_place, O_RDWR | O_DIRECT,   "p p p p p p p b p b b b"},
-    {"aio", change_by_aio, O_WRONLY | O_DIRECT,           "p p b p p p p b p b b b"}, /* io_submit(2) */
-    {"aio-rdwr", change_by_aio, O_RDWR | O_DIRECT,        "p p b p p p p b p b b b"},
-    {"mapping", change_by_mapping, O_RDWR,                "b b b b b b b b b b b b"}, /* and msync(2) */
-    {"copy", change_by_copy, O_WRONLY,                    "p p b p p p p b p b b b"}, /* copy_file_range(2) */
-    {"fallocate", change_by_fallocate, O_WRONLY,          "b b b b b b b b b b b b"}, /* holes, growth, filling */
-    {"truncate", change_by_truncate, O_WRONLY,            "b b b b b b b b b b b b"}, /* to less, to more, filling */
-    {"unlink", change_by_unlinking, O_WRONLY,             "w w w w e w w w e e e e"}, /* and made anew */
-    {"rename", change_by_renaming, O_WRONLY,              "w w w w w w w w w w w w"}, /* over it */
-    {"put", change_by_put, 0,                             "w w w w w w w w w w w w"}, /* quorumfs put */
-    {"any", change_by_any, 0,                             "w w w w w w w w w w w w"}, /* what each of them promises */
+    /* `>` and one write(2) */
+    {"replace", change_by_replacing, O_WRONLY, "w w w b b w b b b b b b"},
+    {"replace-rdwr", change_by_replacing, O_RDWR, "b b b b b b b b b b b b"},
+    /* `>` and several */
+    {"pieces", change_by_pieces, O_WRONLY, "w w w b b w b b b b b b"},
+    {"append", change_by_append, O_WRONLY | O_APPEND, "w w w w w w w w w w w w"}, /* `>>` */
+    {"append-rdwr", change_by_append, O_RDWR | O_APPEND, "b b b b b b b b b b b b"},
+    {"wronly", change_in_place, O_WRONLY, "p p p p p p p b p b b b"},
+    {"wronly-sync", change_in_place, O_WRONLY | O_SYNC, "p p p p p p p b p b b b"},
+    {"rdwr", change_in_place, O_RDWR, "b b b b b b b b b b b b"},
+    {"rdwr-dsync", change_in_place, O_RDWR | O_DSYNC, "b b b b b b b b b b b b"},
+    {"direct", change_in_place, O_WRONLY | O_DIRECT, "p p p p p p p b p b b b"},
+    {"direct-rdwr", change_in_place, O_RDWR | O_DIRECT, "p p p p p p p b p b b b"},
+    /* io_submit(2) */
+    {"aio", change_by_aio, O_WRONLY | O_DIRECT, "p p b p p p p b p b b b"},
+    {"aio-rdwr", change_by_aio, O_RDWR | O_DIRECT, "p p b p p p p b p b b b"},
+    /* and msync(2) */
+    {"mapping", change_by_mapping, O_RDWR, "b b b b b b b b b b b b"},
+    /* copy_file_range(2) */
+    {"copy", change_by_copy, O_WRONLY, "p p b p p p p b p b b b"},
+    /* holes, growth, filling */
+    {"fallocate", change_by_fallocate, O_WRONLY, "b b b b b b b b b b b b"},
+    /* to less, to more, filling */
+    {"truncate", change_by_truncate, O_WRONLY, "b b b b b b b b b b b b"},
+    /* and made anew */
+    {"unlink", change_by_unlinking, O_WRONLY, "w w w w e w w w e e e e"},
+    {"rename", change_by_renaming, O_WRONLY, "w w w w w w w w w w w w"}, /* over it */
+    /* quorumfs put */
+    {"put", change_by_put, 0, "w w w w w w w w w w w w"},
+    /* what each of them promises */
+    {"any", change_by_any, 0, "w w w w w w w w w w w w"},
 };
 const guint n_ways_to_write = G_N_ELEMENTS(ways_to_write);
 

@@ -1,4 +1,5 @@
-/* writers.c - the ways to write a file as a whole, and what all ways share; the others are in in_place.c. */
+/* writers.c - the ways to write a file as a whole, and what all ways share; the others are in
+ * in_place.c. */
 #include "crossing.h"
 
 #include <errno.h>
@@ -91,12 +92,13 @@ static void check_truncated(Writer *w, int fd) {
     fail("fstat");
   if ((end != 0 || st.st_size != 0) && count_wrong(w->crossing, w->way, n_ways_to_read))
     fprintf(stderr,
-            "WRONG: who opened with O_TRUNC is told a size of %" G_GINT64_FORMAT ", and the end at %" G_GINT64_FORMAT
-            ", seed %" G_GUINT64_FORMAT "\n",
+            "WRONG: who opened with O_TRUNC is told a size of %" G_GINT64_FORMAT
+            ", and the end at %" G_GINT64_FORMAT ", seed %" G_GUINT64_FORMAT "\n",
             (gint64)st.st_size, end, w->crossing->seed);
 }
 
-/* Opens the file with O_TRUNC, which `opened` is the draft of, and writes a value by so many write(2)s. */
+/* Opens the file with O_TRUNC, which `opened` is the draft of, and writes a value by so many
+ * write(2)s. */
 static gboolean write_anew(Writer *w, const Version *opened, int flags, guint pieces) {
   const guint32 len = MIN(draw_size(w), pieces * ONE_WRITE_MAX);
   if (opened == NULL)
@@ -109,7 +111,8 @@ static gboolean write_anew(Writer *w, const Version *opened, int flags, guint pi
     check_truncated(w, fd);
   guint32 by = 0;
   for (guint i = 0; i < pieces; i++) {
-    const guint32 start = (guint32)((guint64)len * i / pieces), end = (guint32)((guint64)len * (i + 1) / pieces);
+    const guint32 start = (guint32)((guint64)len * i / pieces),
+                  end = (guint32)((guint64)len * (i + 1) / pieces);
     Version *version = history_draft(w->history, w->way);
     if (version == NULL)
       return FALSE;
@@ -129,7 +132,8 @@ gboolean change_by_replacing(Writer *w) {
 }
 
 gboolean change_by_pieces(Writer *w) {
-  return write_anew(w, draft_state(w, STATE_PASSING), ways_to_write[w->way].flags, 2 + sim_random_below(&w->random, 4));
+  return write_anew(w, draft_state(w, STATE_PASSING), ways_to_write[w->way].flags,
+                    2 + sim_random_below(&w->random, 4));
 }
 
 gboolean change_by_unlinking(Writer *w) {
@@ -186,8 +190,8 @@ gboolean change_by_put(Writer *w) {
   pid_t child;
   int status;
   history_begin(w->history);
-  if (posix_spawn(&child, arguments[0], &files, NULL, arguments, environ) != 0 || waitpid(child, &status, 0) != child ||
-      status != 0)
+  if (posix_spawn(&child, arguments[0], &files, NULL, arguments, environ) != 0 ||
+      waitpid(child, &status, 0) != child || status != 0)
     fail("quorumfs put");
   history_finish(w->history);
   posix_spawn_file_actions_destroy(&files);
@@ -210,7 +214,11 @@ gboolean change_by_any(Writer *w) {
 /* --- a round --- */
 
 static void writer_init(Writer *w, const Crossing *crossing, guint way, guint64 seed) {
-  *w = (Writer){.crossing = crossing, .history = crossing->history, .way = way, .random = {.state = seed}, .fd = -1};
+  *w = (Writer){.crossing = crossing,
+                .history = crossing->history,
+                .way = way,
+                .random = {.state = seed},
+                .fd = -1};
   w->bytes = aligned_alloc(4096, FILE_MAX);
 }
 

@@ -19,13 +19,13 @@ static gint64 now_ns(void) {
 
 /* --- attributes --- */
 
-static void compare_time(Exercise *e, const Node *node, Stamp *stamp, struct timespec seen, const char *name,
-                         const char *how) {
+static void compare_time(Exercise *e, const Node *node, Stamp *stamp, struct timespec seen,
+                         const char *name, const char *how) {
   const Stamp was = *stamp;
   if (!stamp_check(stamp, to_ns(seen), now_ns()))
-    differ(e, "node %u: %s by %s is %" G_GINT64_FORMAT ", and not %s %" G_GINT64_FORMAT, node->serial, name, how,
-           to_ns(seen),
-           was.state == STAMP_SEEN ? "" : "from then on:", was.state == STAMP_SEEN ? was.value : was.low);
+    differ(e, "node %u: %s by %s is %" G_GINT64_FORMAT ", and not %s %" G_GINT64_FORMAT,
+           node->serial, name, how, to_ns(seen), was.state == STAMP_SEEN ? "" : "from then on:",
+           was.state == STAMP_SEEN ? was.value : was.low);
 }
 
 static guint64 node_size(const Node *node) {
@@ -38,19 +38,22 @@ void compare_stat(Exercise *e, Node *node, const struct stat *st, const char *ho
   if (st->st_mode != node->mode)
     differ(e, "node %u: mode by %s is %o, not %o", node->serial, how, st->st_mode, node->mode);
   if (st->st_uid != node->uid || st->st_gid != node->gid)
-    differ(e, "node %u: owner by %s is %u:%u, not %u:%u", node->serial, how, st->st_uid, st->st_gid, node->uid,
-           node->gid);
+    differ(e, "node %u: owner by %s is %u:%u, not %u:%u", node->serial, how, st->st_uid, st->st_gid,
+           node->uid, node->gid);
   if (!node_is_dir(node) && (guint64)st->st_size != node_size(node))
-    differ(e, "node %u: size by %s is %" G_GINT64_FORMAT ", not %" G_GUINT64_FORMAT, node->serial, how,
-           (gint64)st->st_size, node_size(node));
+    differ(e, "node %u: size by %s is %" G_GINT64_FORMAT ", not %" G_GUINT64_FORMAT, node->serial,
+           how, (gint64)st->st_size, node_size(node));
   if (!node_is_dir(node) && st->st_nlink != node->names->len)
-    differ(e, "node %u: links by %s are %u, not %u", node->serial, how, (guint)st->st_nlink, node->names->len);
+    differ(e, "node %u: links by %s are %u, not %u", node->serial, how, (guint)st->st_nlink,
+           node->names->len);
   /* Filesystems may say 1: directories are not counted. */
-  if (node_is_dir(node) && st->st_nlink != 1 && node->names->len > 0 && st->st_nlink != 2 + node->subdirs)
-    differ(e, "node %u: links by %s are %u, with %u directories in it", node->serial, how, (guint)st->st_nlink,
-           node->subdirs);
+  if (node_is_dir(node) && st->st_nlink != 1 && node->names->len > 0 &&
+      st->st_nlink != 2 + node->subdirs)
+    differ(e, "node %u: links by %s are %u, with %u directories in it", node->serial, how,
+           (guint)st->st_nlink, node->subdirs);
   if (node->ino != 0 && node->ino != st->st_ino)
-    differ(e, "node %u: number by %s is %lu, and was %lu", node->serial, how, st->st_ino, node->ino);
+    differ(e, "node %u: number by %s is %lu, and was %lu", node->serial, how, st->st_ino,
+           node->ino);
   node->ino = st->st_ino;
   compare_time(e, node, &node->atime, st->st_atim, "atime", how);
   if (node->mapped)
@@ -84,12 +87,13 @@ static gboolean check_xattr(gpointer key, gpointer value, gpointer user_data) {
   guint8 got[4096];
   gsize len;
   gconstpointer bytes = g_bytes_get_data(value, &len);
-  const gssize n =
-      args[2] != NULL ? lgetxattr(args[2], key, got, sizeof got) : fgetxattr(fd, key, got, sizeof got);
+  const gssize n = args[2] != NULL ? lgetxattr(args[2], key, got, sizeof got)
+                                   : fgetxattr(fd, key, got, sizeof got);
   if (n < 0)
     differ(e, "node %u: attribute %s: %s", node->serial, (char *)key, g_strerror(errno));
   if ((gsize)n != len || (len > 0 && memcmp(got, bytes, len) != 0))
-    differ(e, "node %u: attribute %s is another one, of %zd bytes and not %zu", node->serial, (char *)key, n, len);
+    differ(e, "node %u: attribute %s is another one, of %zd bytes and not %zu", node->serial,
+           (char *)key, n, len);
   return FALSE;
 }
 
@@ -103,7 +107,8 @@ static void compare_xattrs(Exercise *e, Node *node, const char *path, int fd) {
   if (!node_is_dir(node) && !node_is_file(node))
     return;
   char names[8192];
-  const gssize len = path != NULL ? llistxattr(path, names, sizeof names) : flistxattr(fd, names, sizeof names);
+  const gssize len =
+      path != NULL ? llistxattr(path, names, sizeof names) : flistxattr(fd, names, sizeof names);
   if (len < 0)
     differ(e, "node %u: list of attributes: %s", node->serial, g_strerror(errno));
   g_autoptr(GString) real = g_string_new(NULL);
@@ -120,8 +125,8 @@ static void compare_xattrs(Exercise *e, Node *node, const char *path, int fd) {
 
 /* --- bytes --- */
 
-static void compare_bytes(Exercise *e, const Node *node, guint64 offset, const guint8 *got, gsize len,
-                          const char *how) {
+static void compare_bytes(Exercise *e, const Node *node, guint64 offset, const guint8 *got,
+                          gsize len, const char *how) {
   if (len == 0 || memcmp(got, node->bytes->data + offset, len) == 0)
     return;
   gsize at = 0;
@@ -130,8 +135,11 @@ static void compare_bytes(Exercise *e, const Node *node, guint64 offset, const g
   gsize wrong = 0;
   for (gsize i = at; i < len; i++)
     wrong += got[i] != node->bytes->data[offset + i];
-  differ(e, "node %u: %zu bytes by %s differ, the first at %" G_GUINT64_FORMAT ": %02x, not %02x; the size is %u",
-         node->serial, wrong, how, offset + at, got[at], node->bytes->data[offset + at], node->bytes->len);
+  differ(e,
+         "node %u: %zu bytes by %s differ, the first at %" G_GUINT64_FORMAT
+         ": %02x, not %02x; the size is %u",
+         node->serial, wrong, how, offset + at, got[at], node->bytes->data[offset + at],
+         node->bytes->len);
 }
 
 /* All of it, by pieces of a size that is drawn. */
@@ -143,10 +151,11 @@ static void compare_read(Exercise *e, Node *node, int fd, const char *how) {
   for (guint64 offset = 0;;) {
     const gssize n = pread(fd, buffer, space, (off_t)offset);
     if (n < 0)
-      differ(e, "node %u: read by %s at %" G_GUINT64_FORMAT ": %s", node->serial, how, offset, g_strerror(errno));
+      differ(e, "node %u: read by %s at %" G_GUINT64_FORMAT ": %s", node->serial, how, offset,
+             g_strerror(errno));
     if (offset + (gsize)n > node->bytes->len || (n == 0 && offset < node->bytes->len))
-      differ(e, "node %u: read by %s at %" G_GUINT64_FORMAT " gives %zd bytes; the size is %u", node->serial, how,
-             offset, n, node->bytes->len);
+      differ(e, "node %u: read by %s at %" G_GUINT64_FORMAT " gives %zd bytes; the size is %u",
+             node->serial, how, offset, n, node->bytes->len);
     if (n == 0)
       return;
     compare_bytes(e, node, offset, buffer, (gsize)n, how);
@@ -180,13 +189,14 @@ static void compare_holes(Exercise *e, const Node *node, int fd) {
       data = size;
     for (off_t i = at; i < data; i++)
       if (node->bytes->data[i] != 0)
-        differ(e, "node %u: byte %ld is in what is called a hole, %ld to %ld", node->serial, (long)i, (long)at,
-               (long)data);
+        differ(e, "node %u: byte %ld is in what is called a hole, %ld to %ld", node->serial,
+               (long)i, (long)at, (long)data);
     if (data == size)
       break;
     at = lseek(fd, data, SEEK_HOLE);
     if (at <= data)
-      differ(e, "node %u: SEEK_HOLE from %ld: %ld, %s", node->serial, (long)data, (long)at, g_strerror(errno));
+      differ(e, "node %u: SEEK_HOLE from %ld: %ld, %s", node->serial, (long)data, (long)at,
+             g_strerror(errno));
   }
   lseek(fd, before, SEEK_SET);
 }
@@ -201,7 +211,8 @@ static void compare_by_path(Exercise *e, Node *node, const char *path) {
     char target[PATH_MAX];
     const gssize len = readlink(path, target, sizeof target);
     node->atime.state = STAMP_UNKNOWN;
-    if (len < 0 || (gsize)len != strlen(node->target) || memcmp(target, node->target, (gsize)len) != 0)
+    if (len < 0 || (gsize)len != strlen(node->target) ||
+        memcmp(target, node->target, (gsize)len) != 0)
       differ(e, "node %u, %s: its target is another one", node->serial, path);
   }
   if (!node_is_file(node))
@@ -236,7 +247,8 @@ void compare_fd(Exercise *e, Node *node, int fd, int flags) {
     compare_map(e, node, fd);
   else
     compare_read(e, node, fd,
-                 (flags & O_ACCMODE) == O_RDONLY ? "a descriptor for reading" : "a descriptor for both");
+                 (flags & O_ACCMODE) == O_RDONLY ? "a descriptor for reading"
+                                                 : "a descriptor for both");
   if (percent(e, 10))
     compare_holes(e, node, fd);
 }
@@ -251,7 +263,8 @@ static void compare_maps(Exercise *e, Node *node) {
   }
 }
 
-/* By its name or by what is open of it: not always by both, so that what caches hold stays untouched. */
+/* By its name or by what is open of it: not always by both, so that what caches hold stays
+ * untouched. */
 void compare_node(Exercise *e, Node *node) {
   gboolean seen = FALSE;
   for (guint i = 0; i < e->open->len; i++) {

@@ -1,9 +1,9 @@
 /* exercise.h - a run of the exerciser: its options, its generator, and what it has open.
  *
- * Every operation is logged (operation_begin), then done to the real files and to the model, and what came out is
- * compared at once. Where the two differ the run ends: differ() prints the seed, the last operations and the
- * command that replays them. All that decides anything is drawn from `random`, so that a seed is replayed
- * identically; node faults underneath are the exception.
+ * Every operation is logged (operation_begin), then done to the real files and to the model, and
+ * what came out is compared at once. Where the two differ the run ends: differ() prints the seed,
+ * the last operations and the command that replays them. All that decides anything is drawn from
+ * `random`, so that a seed is replayed identically; node faults underneath are the exception.
  */
 #pragma once
 
@@ -60,15 +60,17 @@ static inline gboolean percent(Exercise *e, guint n) {
 
 void operation_begin(Exercise *e, const char *format, ...) G_GNUC_PRINTF(2, 3);
 void differ(Exercise *e, const char *format, ...) G_GNUC_PRINTF(2, 3) G_GNUC_NORETURN;
-/* The call returned `result`, with errno; it must have failed with `error`, or succeeded when that is 0. */
+/* The call returned `result`, with errno; it must have failed with `error`, or succeeded when that
+ * is 0. */
 void expect(Exercise *e, long result, int error);
 
 /* compare.c. Each ends the run when anything differs. */
 void compare_stat(Exercise *e, Node *node, const struct stat *st, const char *how);
-void compare_fd(Exercise *e, Node *node, int fd, int flags); /* attributes, and bytes if it is open for reading */
-void compare_node(Exercise *e, Node *node);                  /* in one of several ways */
-void compare_listing(Exercise *e, Node *dir);                /* names, types */
-void compare_tree(Exercise *e);                              /* everything */
+/* attributes, and bytes if it is open for reading */
+void compare_fd(Exercise *e, Node *node, int fd, int flags);
+void compare_node(Exercise *e, Node *node);   /* in one of several ways */
+void compare_listing(Exercise *e, Node *dir); /* names, types */
+void compare_tree(Exercise *e);               /* everything */
 
 /* operations_*.c: one operation of their kind. */
 void operate_on_names(Exercise *e);
@@ -90,7 +92,8 @@ void close_all(Exercise *e);
 /* node_faults.c: a minority of the nodes fails and returns, in a thread of its own. */
 typedef struct NodeFaults NodeFaults;
 NodeFaults *node_faults_start(const char *mount, guint64 seed);
-/* Around each operation: a second node crashes only when all is settled, and nothing happens until it is. */
+/* Around each operation: a second node crashes only when all is settled, and nothing happens until
+ * it is. */
 void node_faults_enter(NodeFaults *faults);
 void node_faults_leave(NodeFaults *faults);
 /* All nodes are up again. Returns how many faults there were. */

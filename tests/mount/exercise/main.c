@@ -1,4 +1,5 @@
-/* main.c - random operations on real files, compared with a model in memory: see exercise.h, and --help. */
+/* main.c - random operations on real files, compared with a model in memory: see exercise.h, and
+ * --help. */
 #include "exercise.h"
 #include "tests/mount/kernel.h"
 
@@ -29,8 +30,9 @@ void operation_begin(Exercise *e, const char *format, ...) {
 }
 
 static void print_replay(const Exercise *e) {
-  g_print("replay with: %s --seed %" G_GUINT64_FORMAT " --operations %" G_GUINT64_FORMAT " --size %u", e->program,
-          e->seed, e->operations, e->size_max);
+  g_print("replay with: %s --seed %" G_GUINT64_FORMAT " --operations %" G_GUINT64_FORMAT
+          " --size %u",
+          e->program, e->seed, e->operations, e->size_max);
   if (e->remount != NULL)
     g_print(" --remount '%s'", e->remount);
   if (e->faults != NULL)
@@ -46,8 +48,8 @@ void differ(Exercise *e, const char *format, ...) {
   va_start(args, format);
   g_autofree char *text = g_strdup_vprintf(format, args);
   va_end(args);
-  g_print("DIFFERENCE with seed %" G_GUINT64_FORMAT ", operation %" G_GUINT64_FORMAT ": %s\n", e->seed, e->count,
-          text);
+  g_print("DIFFERENCE with seed %" G_GUINT64_FORMAT ", operation %" G_GUINT64_FORMAT ": %s\n",
+          e->seed, e->count, text);
   print_replay(e);
   exit(1);
 }
@@ -83,8 +85,8 @@ static void remount(Exercise *e, const char *path) {
   g_autoptr(GError) error = NULL;
   g_auto(GStrv) argv = NULL;
   if (!g_shell_parse_argv(e->remount, NULL, &argv, &error) ||
-      !g_spawn_sync(NULL, argv, NULL, G_SPAWN_SEARCH_PATH | G_SPAWN_CHILD_INHERITS_STDIN, NULL, NULL, NULL, NULL,
-                    &status, &error) ||
+      !g_spawn_sync(NULL, argv, NULL, G_SPAWN_SEARCH_PATH | G_SPAWN_CHILD_INHERITS_STDIN, NULL,
+                    NULL, NULL, NULL, &status, &error) ||
       status != 0)
     differ(e, "%s: %s, status %d", e->remount, error != NULL ? error->message : "failed", status);
   enter(e, path);
@@ -154,16 +156,19 @@ int main(int argc, char **argv) {
       {"seeds", 0, 0, G_OPTION_ARG_INT64, &seeds, "how many, each in a new directory (1)", "M"},
       {"operations", 0, 0, G_OPTION_ARG_INT64, &operations, "of each seed (1000)", "N"},
       {"size", 0, 0, G_OPTION_ARG_INT64, &size, "of files at most, in bytes (400000)", "BYTES"},
-      {"remount", 0, 0, G_OPTION_ARG_STRING, &remount_command, "mounts anew; run within and after each seed",
-       "COMMAND"},
-      {"faults", 0, 0, G_OPTION_ARG_STRING, &faults, "nodes of this mount fail and return meanwhile", "MOUNT"},
+      {"remount", 0, 0, G_OPTION_ARG_STRING, &remount_command,
+       "mounts anew; run within and after each seed", "COMMAND"},
+      {"faults", 0, 0, G_OPTION_ARG_STRING, &faults,
+       "nodes of this mount fail and return meanwhile", "MOUNT"},
       {"trace", 0, 0, G_OPTION_ARG_NONE, &trace, "print every operation", NULL},
       {0}};
   setlocale(LC_ALL, "C");
   g_autoptr(GError) error = NULL;
-  g_autoptr(GOptionContext) options = g_option_context_new("DIRECTORY - compares files with a model");
+  g_autoptr(GOptionContext) options =
+      g_option_context_new("DIRECTORY - compares files with a model");
   g_option_context_add_main_entries(options, entries, NULL);
-  if (!g_option_context_parse(options, &argc, &argv, &error) || argc != 2 || size < 8 || operations < 1) {
+  if (!g_option_context_parse(options, &argc, &argv, &error) || argc != 2 || size < 8 ||
+      operations < 1) {
     g_printerr("exercise: %s\n", error != NULL ? error->message : "see --help");
     return 2;
   }

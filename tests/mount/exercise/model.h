@@ -1,8 +1,8 @@
 /* model.h - what a directory tree must look like, in memory.
  *
- * Owns: nodes, their names, bytes, attributes, and what is known of their times. Leaves to others: the real files.
- * A node lives while it has names, open descriptors or mappings; names of a node that is a directory are one at
- * most.
+ * Owns: nodes, their names, bytes, attributes, and what is known of their times. Leaves to others:
+ * the real files. A node lives while it has names, open descriptors or mappings; names of a node
+ * that is a directory are one at most.
  */
 #pragma once
 
@@ -49,7 +49,8 @@ struct Node {
   char *target;      /* symlinks */
   GTree *xattrs;     /* name -> GBytes */
   guint subdirs;
-  gboolean mapped; /* pages of a shared mapping may not be written back: times are anybody's guess */
+  /* pages of a shared mapping may not be written back: times are anybody's guess */
+  gboolean mapped;
 };
 
 typedef struct {

@@ -1,7 +1,8 @@
 /* node_faults.c - one or two of five nodes are down, crashed, or on their way back, all the time.
  *
- * Two are a minority that everything must survive, but a version that is not settled survives the loss of one node
- * only: so a node crashes while another is away only after all is settled, for which operations are held up.
+ * Two are a minority that everything must survive, but a version that is not settled survives the
+ * loss of one node only: so a node crashes while another is away only after all is settled, for
+ * which operations are held up.
  */
 #include "exercise.h"
 

@@ -40,7 +40,8 @@ static void change_mode(Exercise *e, const Target *target) {
     mode |= 0100 | (percent(e, 10) ? S_ISVTX : 0);
   else if (percent(e, 20))
     mode |= percent(e, 50) ? S_ISUID : S_ISGID;
-  operation_begin(e, "chmod %s node %u %o", target->path != NULL ? target->path : "fd", node->serial, mode);
+  operation_begin(e, "chmod %s node %u %o", target->path != NULL ? target->path : "fd",
+                  node->serial, mode);
   expect(e, target->fd >= 0 ? fchmod(target->fd, mode) : chmod(target->path, mode), 0);
   node->mode = (node->mode & S_IFMT) | mode;
   node_status_changed(node, e->now_ns);
@@ -53,7 +54,8 @@ static void change_owner(Exercise *e, const Target *target) {
   Node *node = target->node;
   const uid_t uid = 1000 * below(e, 3);
   const gid_t gid = 1000 * below(e, 3);
-  operation_begin(e, "chown %s node %u %u:%u", target->path != NULL ? target->path : "fd", node->serial, uid, gid);
+  operation_begin(e, "chown %s node %u %u:%u", target->path != NULL ? target->path : "fd",
+                  node->serial, uid, gid);
   expect(e, target->fd >= 0 ? fchown(target->fd, uid, gid) : lchown(target->path, uid, gid), 0);
   node->uid = uid;
   node->gid = gid;
@@ -63,8 +65,9 @@ static void change_owner(Exercise *e, const Target *target) {
 }
 
 static struct timespec any_time(Exercise *e) {
-  return (struct timespec){.tv_sec = sim_random_range(&e->random, -1000000000, G_GINT64_CONSTANT(8000000000)),
-                           .tv_nsec = below(e, 1000000000)};
+  return (struct timespec){
+      .tv_sec = sim_random_range(&e->random, -1000000000, G_GINT64_CONSTANT(8000000000)),
+      .tv_nsec = below(e, 1000000000)};
 }
 
 static gint64 to_ns(struct timespec time) {
@@ -78,8 +81,9 @@ static void change_times(Exercise *e, const Target *target) {
     times[below(e, 2)].tv_nsec = UTIME_OMIT;
   if (percent(e, 10))
     times[1].tv_nsec = UTIME_NOW;
-  operation_begin(e, "utimens %s node %u %ld.%09ld %ld.%09ld", target->path != NULL ? target->path : "fd",
-                  node->serial, (long)times[0].tv_sec, times[0].tv_nsec, (long)times[1].tv_sec, times[1].tv_nsec);
+  operation_begin(e, "utimens %s node %u %ld.%09ld %ld.%09ld",
+                  target->path != NULL ? target->path : "fd", node->serial, (long)times[0].tv_sec,
+                  times[0].tv_nsec, (long)times[1].tv_sec, times[1].tv_nsec);
   expect(e,
          target->fd >= 0 ? futimens(target->fd, times)
                          : utimensat(AT_FDCWD, target->path, times, AT_SYMLINK_NOFOLLOW),
@@ -112,7 +116,9 @@ static void change_xattr(Exercise *e, const Target *target) {
   const int flags = all_flags[below(e, G_N_ELEMENTS(all_flags))];
   const gsize len = below(e, 200);
   g_autofree char *value = g_strnfill(len, 'a' + (char)below(e, 26));
-  const int error = there && flags == XATTR_CREATE ? EEXIST : !there && flags == XATTR_REPLACE ? ENODATA : 0;
+  const int error = there && flags == XATTR_CREATE     ? EEXIST
+                    : !there && flags == XATTR_REPLACE ? ENODATA
+                                                       : 0;
   operation_begin(e, "set attribute %s of node %u flags %d, %zu", name, node->serial, flags, len);
   expect(e,
          target->fd >= 0 ? fsetxattr(target->fd, name, value, len, flags)
@@ -135,13 +141,13 @@ static void look_at_space(Exercise *e) {
   expect(e, statvfs(".", &st), 0);
   if (st.f_namemax != 255 || st.f_bsize == 0 || st.f_blocks == 0 || st.f_bfree > st.f_blocks ||
       st.f_bavail > st.f_bfree || st.f_ffree > st.f_files)
-    differ(e, "statvfs: namemax %lu, %lu of %lu blocks free, %lu of %lu files", st.f_namemax, st.f_bfree,
-           st.f_blocks, st.f_ffree, st.f_files);
+    differ(e, "statvfs: namemax %lu, %lu of %lu blocks free, %lu of %lu files", st.f_namemax,
+           st.f_bfree, st.f_blocks, st.f_ffree, st.f_files);
 }
 
 void operate_on_attributes(Exercise *e) {
-  static void (*const operations[])(Exercise *, const Target *) = {change_mode, change_owner, change_times,
-                                                                   change_xattr, change_xattr};
+  static void (*const operations[])(Exercise *, const Target *) = {
+      change_mode, change_owner, change_times, change_xattr, change_xattr};
   Target target;
   if (percent(e, 3)) {
     look_at_space(e);

@@ -121,8 +121,8 @@ static void create(Exercise *e) {
   expect(e, fd, error);
   if (error != 0)
     return;
-  Node *node =
-      there != NULL ? node_ref(there->node) : model_node_new(e->model, S_IFREG | (mode & ~022U), e->now_ns);
+  Node *node = there != NULL ? node_ref(there->node)
+                             : model_node_new(e->model, S_IFREG | (mode & ~022U), e->now_ns);
   if (there == NULL)
     model_link(e->model, dir, text, node, e->now_ns);
   opened(e, node, fd, flags);
@@ -152,7 +152,8 @@ static void follow_symlink(Exercise *e) {
   const Name *name = any_name(e);
   if (name == NULL || !S_ISLNK(name->node->mode))
     return;
-  const Name *to = strlen(name->node->target) < 256 ? model_find(name->dir, name->node->target) : NULL;
+  const Name *to =
+      strlen(name->node->target) < 256 ? model_find(name->dir, name->node->target) : NULL;
   if (to != NULL && !node_is_file(to->node) && !node_is_dir(to->node))
     return;
   g_autofree char *path = name_path(name->dir, name->text);
@@ -171,7 +172,8 @@ static void follow_symlink(Exercise *e) {
 
 /* --- write --- */
 
-static void wrote(Exercise *e, Node *node, guint64 offset, const guint8 *bytes, gsize len, gssize result) {
+static void wrote(Exercise *e, Node *node, guint64 offset, const guint8 *bytes, gsize len,
+                  gssize result) {
   if (result < 0 || (gsize)result != len)
     differ(e, "write: %zd of %zu, %s", result, len, g_strerror(errno));
   node_write(node, offset, bytes, len);
@@ -193,9 +195,10 @@ static void write_open(Exercise *e) {
   g_autofree guint8 *bytes = random_bytes(e, len);
   if (percent(e, 10))
     memset(bytes, 0, len);
-  operation_begin(e, "%s node %u flags %o, %zu at %" G_GUINT64_FORMAT, positioned ? "pwrite" : "write",
-                  node->serial, open->flags, len, offset);
-  const gssize result = positioned ? pwrite(open->fd, bytes, len, (off_t)offset) : write(open->fd, bytes, len);
+  operation_begin(e, "%s node %u flags %o, %zu at %" G_GUINT64_FORMAT,
+                  positioned ? "pwrite" : "write", node->serial, open->flags, len, offset);
+  const gssize result =
+      positioned ? pwrite(open->fd, bytes, len, (off_t)offset) : write(open->fd, bytes, len);
   wrote(e, node, offset, bytes, len, result);
   if (!positioned)
     open->offset = offset + len;
@@ -224,7 +227,8 @@ static void replace_file(Exercise *e) {
   operation_begin(e, "replace '%s' by %u times %zu", path, pieces, len);
   const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
   expect(e, fd, 0);
-  Node *node = there != NULL ? node_ref(there->node) : model_node_new(e->model, S_IFREG | 0644, e->now_ns);
+  Node *node =
+      there != NULL ? node_ref(there->node) : model_node_new(e->model, S_IFREG | 0644, e->now_ns);
   if (there == NULL)
     model_link(e->model, dir, text, node, e->now_ns);
   node_resize(node, 0);
@@ -268,9 +272,10 @@ static void read_open(Exercise *e) {
   const gsize len = any_length(e);
   const gsize wanted = offset >= node->bytes->len ? 0 : MIN(len, node->bytes->len - offset);
   g_autofree guint8 *bytes = g_malloc(len);
-  operation_begin(e, "%s node %u, %zu at %" G_GUINT64_FORMAT, positioned ? "pread" : "read", node->serial, len,
-                  offset);
-  const gssize result = positioned ? pread(open->fd, bytes, len, (off_t)offset) : read(open->fd, bytes, len);
+  operation_begin(e, "%s node %u, %zu at %" G_GUINT64_FORMAT, positioned ? "pread" : "read",
+                  node->serial, len, offset);
+  const gssize result =
+      positioned ? pread(open->fd, bytes, len, (off_t)offset) : read(open->fd, bytes, len);
   node->atime.state = STAMP_UNKNOWN;
   if (result < 0 || (gsize)result != wanted)
     differ(e, "read: %zd and not %zu, %s", result, wanted, g_strerror(errno));
@@ -286,8 +291,10 @@ static void seek_open(Exercise *e) {
     return;
   const gboolean end = percent(e, 30);
   const guint64 offset = end ? open->node->bytes->len : any_offset(e, open->node);
-  operation_begin(e, "seek node %u to %s %" G_GUINT64_FORMAT, open->node->serial, end ? "the end" : "", offset);
-  const off_t result = end ? lseek(open->fd, 0, SEEK_END) : lseek(open->fd, (off_t)offset, SEEK_SET);
+  operation_begin(e, "seek node %u to %s %" G_GUINT64_FORMAT, open->node->serial,
+                  end ? "the end" : "", offset);
+  const off_t result =
+      end ? lseek(open->fd, 0, SEEK_END) : lseek(open->fd, (off_t)offset, SEEK_SET);
   if (result != (off_t)offset)
     differ(e, "lseek: %ld", (long)result);
   open->offset = offset;
@@ -303,8 +310,8 @@ static void truncate_any(Exercise *e) {
     return;
   const guint64 size = any_offset(e, node);
   g_autofree char *path = node_path(node, below(e, 8));
-  operation_begin(e, "%s node %u from %u to %" G_GUINT64_FORMAT, by_fd ? "ftruncate" : "truncate", node->serial,
-                  node->bytes->len, size);
+  operation_begin(e, "%s node %u from %u to %" G_GUINT64_FORMAT, by_fd ? "ftruncate" : "truncate",
+                  node->serial, node->bytes->len, size);
   expect(e, by_fd ? ftruncate(open->fd, (off_t)size) : truncate(path, (off_t)size), 0);
   if (size == node->bytes->len) {
     stamp_perhaps(&node->mtime, e->now_ns);
@@ -331,8 +338,8 @@ static void allocate(Exercise *e) {
   const int mode = modes[below(e, G_N_ELEMENTS(modes))];
   const guint64 offset = any_offset(e, node);
   const guint64 len = MIN(any_length(e), e->size_max - offset);
-  operation_begin(e, "fallocate node %u mode %d, %" G_GUINT64_FORMAT " at %" G_GUINT64_FORMAT, node->serial, mode,
-                  len, offset);
+  operation_begin(e, "fallocate node %u mode %d, %" G_GUINT64_FORMAT " at %" G_GUINT64_FORMAT,
+                  node->serial, mode, len, offset);
   expect(e, fallocate(open->fd, mode, (off_t)offset, (off_t)len), 0);
   if ((mode & FALLOC_FL_KEEP_SIZE) == 0 && offset + len > node->bytes->len)
     node_resize(node, offset + len);
@@ -347,14 +354,15 @@ static void allocate(Exercise *e) {
 /* From one descriptor to another, as cp does it. */
 static void copy_range(Exercise *e) {
   Open *from = any_open(e), *to = any_open(e);
-  if (from == NULL || !reads(from) || !writes(to) || (to->flags & O_APPEND) || from->node == to->node)
+  if (from == NULL || !reads(from) || !writes(to) || (to->flags & O_APPEND) ||
+      from->node == to->node)
     return;
   off_t offset = (off_t)any_offset(e, from->node), offset2 = (off_t)any_offset(e, to->node);
   const guint64 from_offset = (guint64)offset, to_offset = (guint64)offset2;
   gsize len = MIN(any_length(e), e->size_max - (gsize)offset2);
   len = from_offset >= from->node->bytes->len ? 0 : MIN(len, from->node->bytes->len - from_offset);
-  operation_begin(e, "copy %zu from node %u at %ld to node %u at %ld", len, from->node->serial, (long)offset,
-                  to->node->serial, (long)offset2);
+  operation_begin(e, "copy %zu from node %u at %ld to node %u at %ld", len, from->node->serial,
+                  (long)offset, to->node->serial, (long)offset2);
   for (gsize done = 0; done < len;) {
     const gssize n = copy_file_range(from->fd, &offset, to->fd, &offset2, len - done, 0);
     if (n <= 0)
@@ -393,10 +401,11 @@ static void close_any(Exercise *e) {
 
 void operate_on_bytes(Exercise *e) {
   static void (*const operations[])(Exercise *) = {
-      create,     create,     open_existing, open_existing, open_existing, write_open,   write_open,  write_open,
-      write_open, write_open, write_open,    replace_file,  replace_file,  replace_file, append_file, append_file,
-      read_open,  read_open,  read_open,     seek_open,     truncate_any,  truncate_any, allocate,    allocate,
-      copy_range, copy_range, close_any,     close_any,     follow_symlink};
+      create,       create,       open_existing, open_existing, open_existing, write_open,
+      write_open,   write_open,   write_open,    write_open,    write_open,    replace_file,
+      replace_file, replace_file, append_file,   append_file,   read_open,     read_open,
+      read_open,    seek_open,    truncate_any,  truncate_any,  allocate,      allocate,
+      copy_range,   copy_range,   close_any,     close_any,     follow_symlink};
   if (percent(e, 1))
     sync_open(e);
   else

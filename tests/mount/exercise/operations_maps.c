@@ -51,9 +51,12 @@ static void map_shared(Exercise *e) {
     return;
   Node *node = open->node;
   const gsize len = node->bytes->len;
-  operation_begin(e, "shared mapping of node %u, %zu%s", node->serial, len, writable ? ", for writing" : "");
-  guint8 *start = mmap(NULL, len, writable ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED, open->fd, 0);
-  if (start == MAP_FAILED && errno == ENODEV && (open->flags & O_ACCMODE) == O_RDONLY && !e->maps_direct)
+  operation_begin(e, "shared mapping of node %u, %zu%s", node->serial, len,
+                  writable ? ", for writing" : "");
+  guint8 *start =
+      mmap(NULL, len, writable ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED, open->fd, 0);
+  if (start == MAP_FAILED && errno == ENODEV && (open->flags & O_ACCMODE) == O_RDONLY &&
+      !e->maps_direct)
     return; /* a reader beside writers: only private mappings */
   if (start == MAP_FAILED)
     differ(e, "mmap: %s", g_strerror(errno));
@@ -119,7 +122,8 @@ static void unmap_any(Exercise *e) {
 }
 
 void operate_on_maps(Exercise *e) {
-  static void (*const operations[])(Exercise *) = {map_private, map_shared, map_shared, write_map, write_map,
-                                                   write_map,   write_map,  sync_map,   unmap_any};
+  static void (*const operations[])(Exercise *) = {map_private, map_shared, map_shared,
+                                                   write_map,   write_map,  write_map,
+                                                   write_map,   sync_map,   unmap_any};
   operations[below(e, G_N_ELEMENTS(operations))](e);
 }

@@ -99,7 +99,8 @@ static void make_dir(Exercise *e, Node *dir, const char *text) {
 static void make_symlink(Exercise *e, Node *dir, const char *text) {
   const Name *there = model_find(dir, text);
   g_autofree char *path = name_path(dir, text);
-  g_autofree char *target = percent(e, 70) ? g_strdup(any_text(e)) : g_strnfill(1 + below(e, 3000), 't');
+  g_autofree char *target =
+      percent(e, 70) ? g_strdup(any_text(e)) : g_strnfill(1 + below(e, 3000), 't');
   operation_begin(e, "symlink '%.100s' '%s'", target, path);
   expect(e, symlink(target, path), there != NULL ? EEXIST : 0);
   if (there != NULL)
@@ -240,7 +241,8 @@ static void exchange(Exercise *e, Name *from, Name *to) {
 }
 
 /* `whiteout`: a device 0/0 is left under the old name. */
-static void replace(Exercise *e, Name *from, Node *dir, const char *text, Name *to, gboolean whiteout) {
+static void replace(Exercise *e, Name *from, Node *dir, const char *text, Name *to,
+                    gboolean whiteout) {
   Node *node = node_ref(from->node);
   Node *from_dir = from->dir;
   Node *victim = to != NULL ? node_ref(to->node) : NULL;
