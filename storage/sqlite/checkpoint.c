@@ -7,9 +7,9 @@
  *   below LOG_SMALL_FRAMES   nothing to do: moving costs two syncs whatever the amount. With little
  *                            space on the disk that is so below LOG_TIGHT_FRAMES only
  *   from there on            a passive checkpoint, which waits for nobody. Readers hold snapshots
- * for microseconds, so nearly always everything is copied and the log restarts from
- * LOG_LARGE_FRAMES    readers kept that from happening: one that waits for them a moment, until
- *                            each has let go of the log, and new ones read the file
+ *                            for microseconds, so nearly always everything is copied
+ *   from LOG_LARGE_FRAMES    readers kept that from happening: one that waits for them a moment,
+ *                            until each has let go of the log, and new ones read the file
  *
  * If somebody else takes the disk's last byte, deletes still find space, and give back some: a log
  * that was emptied keeps LOG_KEPT_BYTES, and the file has space for what is in the log, and

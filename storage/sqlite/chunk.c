@@ -81,6 +81,14 @@ static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const Qfs
   return qfs_connection_step(connection, statement, out_row, error) ? statement : NULL;
 }
 
+/* As qfs_row_check_index. */
+static gboolean check_index(QfsConnection *connection, const QfsChunk *id, GError **error) {
+  gboolean differs;
+  g_autoptr(QfsCursor) cursor =
+      find_exact(connection, QFS_SQL_CHUNK_INDEX_CHECK, id, &differs, error);
+  return cursor != NULL && (!differs || qfs_row_astray(connection, "chunks", error));
+}
+
 /* `place` 0: the bytes go into the row. */
 static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 checksum,
                        guint64 place) {
@@ -272,6 +280,9 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
     if (!qfs_object_equal(found->object, object) || found->index != index)
       return qfs_row_astray(connection, "chunks", error);
   }
+  const QfsChunk wanted = {.object = object, .index = index, .version = max_version};
+  if (found == NULL && !check_index(connection, &wanted, error))
+    return FALSE;
   if (out_newer != NULL)
     *out_newer = newer;
   *out_chunk = g_steal_pointer(&found);
@@ -456,7 +467,7 @@ gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk
   if (cursor == NULL)
     return FALSE;
   QfsChunk *found = row ? read_chunk(connection, cursor, TRUE, FALSE, error) : NULL;
-  if (row && found == NULL)
+  if (row ? found == NULL : !check_index(connection, id, error))
     return FALSE;
   *out_chunk = found;
   return TRUE;
@@ -468,7 +479,7 @@ gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 
   g_autoptr(QfsCursor) cursor =
       find_exact(qfs_connection(replica), QFS_SQL_CHUNK_EXACT, id, &row, error);
 
-  if (cursor == NULL)
+  if (cursor == NULL || !check_index(qfs_connection(replica), id, error))
     return FALSE;
   *out_print = row ? qfs_bad_row_print(cursor) : 0;
   return TRUE;

@@ -10,8 +10,8 @@
  *  Q2. A statement is reset before the function that stepped it returns: an open statement would be
  *      an open snapshot, and would hold up the log.
  *  Q3. `counters` and `meta` are those of the open transaction; on rollback they return to the
- * committed. Q4. After a failed fsync nothing but close works: what the kernel dropped can't be
- * known.
+ *      committed.
+ *  Q4. After a failed fsync nothing but close works: what the kernel dropped can't be known.
  *
  * Threading: one thread at a time. Errors: QFS_REPLICA_ERROR, message with path and SQLite's words.
  */
@@ -43,6 +43,7 @@ typedef enum {
   QFS_SQL_VIEW_UNSETTLED_ALL,
   QFS_SQL_VIEW_UNSETTLED_CLEAR,
   QFS_SQL_RECORD_GET,
+  QFS_SQL_RECORD_INDEX_CHECK,
   QFS_SQL_RECORD_HEAD,
   QFS_SQL_RECORD_KIND,
   QFS_SQL_RECORD_PUT,
@@ -63,6 +64,7 @@ typedef enum {
   QFS_SQL_CHUNK_INSERT,
   QFS_SQL_CHUNK_UPDATE,
   QFS_SQL_CHUNK_GET,
+  QFS_SQL_CHUNK_INDEX_CHECK,
   QFS_SQL_CHUNK_TRIM,
   QFS_SQL_CHUNK_REMOVE,
   QFS_SQL_CHUNK_DROP,
@@ -98,7 +100,8 @@ typedef struct {
   char *path; /* of replica.db in dir */
   gboolean is_writer;
   gboolean sync_always;
-  int lock_fd; /* writer: the lock file, else -1 */
+  int lock_fd;                /* writer: the lock file, else -1 */
+  gboolean has_start_reserve; /* the lock file holds space: tables.c */
   sqlite3_stmt *statements[QFS_SQL_COUNT];
 
   gboolean in_transaction;   /* writer: between begin and commit or rollback */

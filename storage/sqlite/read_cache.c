@@ -24,6 +24,7 @@ struct QfsReadCache {
   gboolean is_known;               /* `state` is, and the records are those of it */
   LogState state;
   QfsRecord *place[PLACES];
+  char *absent; /* the last key without a row: a new file is looked for twice; or NULL */
 };
 
 QfsReadCache *qfs_read_cache_new(sqlite3_file *file) {
@@ -33,6 +34,7 @@ QfsReadCache *qfs_read_cache_new(sqlite3_file *file) {
 }
 
 static void forget_all(QfsReadCache *read_cache) {
+  g_clear_pointer(&read_cache->absent, g_free);
   for (guint i = 0; i < PLACES; i++)
     g_clear_pointer(&read_cache->place[i], qfs_record_unref);
 }
@@ -73,22 +75,33 @@ static void find_index(QfsReadCache *read_cache) {
     read_cache->states = region;
 }
 
-QfsRecord *qfs_read_cache_find(QfsReadCache *read_cache, const char *key) {
+gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecord **out_record) {
   LogState state;
   find_index(read_cache);
   if (!is_as_before(read_cache, &state)) {
     forget_all(read_cache);
     read_cache->is_known = log_state(read_cache, &read_cache->state);
-    return NULL;
+    return FALSE;
   }
   QfsRecord *record = read_cache->place[g_str_hash(key) % PLACES];
-  return record != NULL && strcmp(record->key, key) == 0 ? qfs_record_ref(record) : NULL;
+  const gboolean is_found = record != NULL && strcmp(record->key, key) == 0;
+  if (!is_found && g_strcmp0(read_cache->absent, key) != 0)
+    return FALSE;
+  *out_record = is_found ? qfs_record_ref(record) : NULL;
+  return TRUE;
 }
 
 /* Read between two looks at the same state, it is of that state. */
-void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record) {
+void qfs_read_cache_note(QfsReadCache *read_cache, const char *key, QfsRecord *record) {
   LogState state;
-  if (qfs_redo_record_size(record) > RECORD_MAX_BYTES || !is_as_before(read_cache, &state))
+  if (!is_as_before(read_cache, &state))
+    return;
+  if (record == NULL) {
+    g_free(read_cache->absent);
+    read_cache->absent = g_strdup(key);
+    return;
+  }
+  if (qfs_redo_record_size(record) > RECORD_MAX_BYTES)
     return;
   QfsRecord **place = &read_cache->place[g_str_hash(record->key) % PLACES];
   qfs_record_unref(*place);

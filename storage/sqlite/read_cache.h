@@ -23,9 +23,10 @@ typedef struct QfsReadCache QfsReadCache;
 
 QfsReadCache *qfs_read_cache_new(sqlite3_file *file); /* of the database; must not outlive it */
 void qfs_read_cache_free(QfsReadCache *read_cache);   /* accepts NULL */
-/* A reference; NULL: not known. Outside of transactions. */
-QfsRecord *qfs_read_cache_find(QfsReadCache *read_cache, const char *key);
-/* What was read since find did not know it. */
-void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
+/* TRUE: *out_record is a new reference, or NULL if the key has no row. FALSE: it is to be read.
+ * Outside of transactions only. */
+gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecord **out_record);
+/* What was read since the last find; `record` NULL: there is no row. */
+void qfs_read_cache_note(QfsReadCache *read_cache, const char *key, QfsRecord *record);
 
 G_END_DECLS

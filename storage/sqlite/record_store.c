@@ -45,16 +45,14 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
   QfsConnection *connection = qfs_connection(replica);
   /* Within a transaction its snapshot counts. */
   QfsReadCache *read_cache = sqlite3_get_autocommit(connection->db) ? connection->read_cache : NULL;
-  QfsRecord *known = read_cache != NULL ? qfs_read_cache_find(read_cache, key) : NULL;
 
-  if (known != NULL) {
-    *out_record = known;
+  if (read_cache != NULL && qfs_read_cache_find(read_cache, key, out_record))
     return TRUE;
-  }
-  if (!read_row(connection, key, QFS_ROW_WHOLE, out_record, error))
+  if (!read_row(connection, key, QFS_ROW_WHOLE, out_record, error) ||
+      (*out_record == NULL && !qfs_row_check_index(connection, key, error)))
     return FALSE;
-  if (read_cache != NULL && *out_record != NULL)
-    qfs_read_cache_note(read_cache, *out_record);
+  if (read_cache != NULL)
+    qfs_read_cache_note(read_cache, key, *out_record);
   return TRUE;
 }
 

@@ -161,3 +161,10 @@ gboolean qfs_row_astray(QfsConnection *connection, const char *what, GError **er
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                   "the index of %s leads to the wrong row", what);
 }
+
+gboolean qfs_row_check_index(QfsConnection *connection, const char *key, GError **error) {
+  gboolean differs;
+  g_autoptr(QfsCursor) cursor =
+      qfs_row_find(connection, QFS_SQL_RECORD_INDEX_CHECK, key, &differs, error);
+  return cursor != NULL && (!differs || qfs_row_astray(connection, "keys", error));
+}

@@ -27,6 +27,10 @@
  * The price is that a damaged index may lead to another row, intact and with a good sum, so whoever
  * reads by an index checks that it got what it asked for, and in order.
  *
+ * An entry whose key has rotted hides its row, and leads searches for other keys astray. Such a
+ * search ends beside that entry. So "there is no row" is believed only if the entries on both sides
+ * have the keys of their rows. The same is checked before a bad row is repaired by its key.
+ *
  * The index record_seq spells the key out, because (dir, name) does not sort like the key: "a/b"
  * comes after "a-" and before "a0".
  *

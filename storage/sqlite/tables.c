@@ -39,7 +39,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-G_DEFINE_QUARK(qfs - replica - error - quark, qfs_replica_error)
+G_DEFINE_QUARK(qfs_replica_error_quark, qfs_replica_error)
 
 static void set_system_error(const char *path, const char *what, int code, GError **error) {
   gboolean is_full = code == ENOSPC || code == EDQUOT;
@@ -109,6 +109,21 @@ static void remove_index(const char *dir) {
 static gboolean is_left(int pid, gconstpointer node) {
   guint64 nodes = 0;
   return qfs_process_is_dying_at(pid, &nodes) && (nodes >> (*(const guint32 *)node - 1) & 1) == 0;
+}
+
+/* A start has to write, also if others have filled the disk meanwhile. So the lock file holds space
+ * beyond its end, and signing it gives that back. Where the file system can't do so, there is
+ * none. */
+#define START_RESERVE_BYTES (1 << 20)
+
+static void reserve_for_next_start(QfsConnection *connection) {
+  struct statvfs disk;
+  if (connection->has_start_reserve || connection->lock_fd < 0 || !qfs_sqlite_replica_syncs() ||
+      fstatvfs(connection->lock_fd, &disk) != 0 ||
+      (guint64)disk.f_bavail * disk.f_frsize < 16 * START_RESERVE_BYTES)
+    return;
+  (void)!fallocate(connection->lock_fd, FALLOC_FL_KEEP_SIZE, 0, START_RESERVE_BYTES);
+  connection->has_start_reserve = TRUE;
 }
 
 /* The open and locked lock file; -1 with `error`. */
@@ -293,6 +308,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   if (connection->is_writer ? !qfs_connection_is_usable(connection, error)
                             : !qfs_meta_load_counters(connection, &counters, error))
     return FALSE;
+  reserve_for_next_start(connection); /* at the start, or when there is space again */
   if (statvfs(connection->dir, &disk) != 0 || stat(connection->dir, &dir) != 0) {
     set_system_error(connection->dir, "can't be measured", errno, error);
     return FALSE;

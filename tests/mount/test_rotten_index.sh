@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# Goal: a key that rots in the index of a replica hides its row. Nobody takes that for a file that is not there, or for a hole; and
+# no repair takes the last good copy away. Of records and of chunks; at two holders, and at the only one that is up.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=10000
+head -c 300000 /dev/urandom >"$work/value"
+
+rot() { # TABLE NODE STEP: adds STEP to a byte in the key of one entry of the table's index
+  python3 - "$1" "$store/node-$2/replica.db" "$3" <<'END'
+import sqlite3, sys
+table, path, step = sys.argv[1:]
+db = sqlite3.connect(f"file:{path}?immutable=1", uri=True)
+page = (db.execute(f"select rootpage from sqlite_master where name = 'sqlite_autoindex_{table}_1'").fetchone()[0] - 1) * 4096
+data = bytearray(open(path, "rb").read())
+cell = page + int.from_bytes(data[page + 8:page + 10], "big")
+at = data.index(b"precious", page) + 3 if table == "record" else cell + 1 + data[cell + 1] + 7
+data[at] = (data[at] + int(step)) % 256
+open(path, "wb").write(data)
+END
+}
+begin() { # NAME: a store with one file, unmounted; its holders are $a, $b and $c
+  store=$work/$1
+  mount_store || exit 1
+  cp "$work/value" "$mnt/precious"
+  read -r a b c <<<"$(getfattr --only-values -n user.quorumfs.replicas "$mnt/precious" 2>/dev/null | sed 's/=[^ ]*//g')"
+  within 60 is_settled
+  unmount_store
+}
+is_right_or_refused() {
+  local said
+  said=$(cmp "$work/value" "$mnt/precious" 2>&1) || [[ $said =~ Input/output|Host\ is\ down ]] || { echo "$said"; false; }
+}
+is_mended() {
+  local node
+  "$QUORUMFS" scrub "$mnt" >/dev/null 2>&1
+  for node in $a $b $c; do is_up "$node" && cmp -s "$work/value" "$mnt/.quorumfs/nodes/$node/keys/precious" || return; done
+}
+
+for table in record chunk; do
+  for step in -1 1; do
+    for first in read scrub; do
+      begin "$table$step$first"
+      rot $table "$a" $step && rot $table "$b" $step
+      mount_store || exit 1
+      [ $first = scrub ] || passes "$table $step, two holders: the file is read" cmp "$work/value" "$mnt/precious"
+      passes "$table $step, $first first: all three have it again" within 60 is_mended
+      unmount_store
+    done
+    begin "$table${step}alone"
+    rot $table "$a" $step
+    mount_store || exit 1
+    set_state "$b" crash && set_state "$c" crash
+    passes "$table $step, the only holder: no wrong answer" is_right_or_refused
+    set_state "$b" up && set_state "$c" up
+    passes "$table $step: with the others all three have it again" within 60 is_mended
+    unmount_store
+  done
+done
+finish
