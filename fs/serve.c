@@ -1,6 +1,7 @@
 #include "fs/serve.h"
 
 #include "fs/cli/cli.h"
+#include "fs/control/control_verdict.h"
 #include "fs/control/disks.h"
 #include "fs/control/metrics_http.h"
 #include "fs/fs.h"
@@ -41,6 +42,7 @@ typedef struct {
   gboolean quiet;
   QfsWatcher watcher;
   char *temporary; /* directory of an ephemeral store */
+  char *dropped;   /* options that the last mount had, and this one has not; or NULL */
   mode_t umask;    /* the user's */
   QfsEngine *engine;
   QfsMetricsHttp *metrics; /* NULL: not asked for */
@@ -115,12 +117,21 @@ static gboolean serve_metrics(Serve *serve, GError **error) {
          qfs_metrics_http_start(serve->metrics, metrics_text, serve, error);
 }
 
-/* Who has given nodes disks of their own wants to know what that is worth. */
-static char *describe_disks(QfsEngine *engine) {
-  QfsEngineStatus *status = qfs_engine_status(engine);
+/* What who mounts may not expect, a line each. */
+static char *describe_store(const Serve *serve) {
+  QfsEngineStatus *status = qfs_engine_status(serve->engine);
+  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, serve->point->path);
   g_autofree char *disks = qfs_disks_count(status) > 1 ? qfs_disks_describe(status) : NULL;
+  GString *out = g_string_new(NULL);
+  if (disks != NULL)
+    g_string_append_printf(out, "disks: %s\n", disks);
+  if (serve->dropped != NULL)
+    g_string_append_printf(out, "without these options of the last mount: %s\n", serve->dropped);
+  if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
+    g_string_append_printf(out, "%s: %s; see 'quorumfs status'\n",
+                           control_health_title(verdict->health), verdict->summary);
   qfs_engine_status_free(status);
-  return disks != NULL ? g_strdup_printf("disks: %s\n", disks) : g_strdup("");
+  return g_string_free(out, FALSE);
 }
 
 static void tell_ready(gpointer user_data) {
@@ -128,9 +139,9 @@ static void tell_ready(gpointer user_data) {
   const QfsOptions *options = serve->options;
   g_autofree char *described = qfs_serve_describe("mounted", serve->point->path,
                                                   serve->engine->config.store, options->is_new);
-  g_autofree char *disks = describe_disks(serve->engine);
+  g_autofree char *store = describe_store(serve);
   g_autofree char *text =
-      serve->quiet ? g_strdup("") : g_strconcat(described, disks, options->note, NULL);
+      serve->quiet ? g_strdup("") : g_strconcat(described, store, options->note, NULL);
   if (!qfs_daemon_ready(serve->daemon, text)) {
     g_warning("nobody waits for the mount any more: unmounting");
     kill(getpid(), SIGTERM);
@@ -369,6 +380,7 @@ static int run(Serve *serve, GError **error) {
     g_propagate_error(error, open_error);
     return usage ? CLI_USAGE : CLI_FAILED;
   }
+  serve->dropped = qfs_remount_dropped(serve->options);
   qfs_remount_remember(serve->options);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
@@ -384,6 +396,7 @@ static int run(Serve *serve, GError **error) {
     /* Before the store is closed: who waits for it finds the mountpoint gone, and makes it. */
     if (serve->point->remove)
       qfs_mountpoint_withdraw(serve->point);
+    qfs_mountpoint_remove_marked(serve->point->path);
   } else {
     qfs_mountpoint_withdraw(serve->point);
   }

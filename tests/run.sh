@@ -90,11 +90,12 @@ grep -E 'warning:' "$log"
 
 # Writes "PASSED FAILED" to $log.
 run_meson_suite() { # NAME
-  local ended failed
+  local ended failed patience=1
+  [ "$1" != unit ] || patience=4 # they have no watchdog of their own, and a busy machine is no hang
   rm -f "$build"/meson-logs/testlog-"$1".*
   # Most tests mostly wait.
-  meson test -C "$build" --no-rebuild --suite "quorumfs:$1" --num-processes $((2 * $(nproc))) --logbase "testlog-$1" 2>&1 |
-    grep -E '^ *[0-9]+/[0-9]+ '
+  meson test -C "$build" --no-rebuild -t "$patience" --suite "quorumfs:$1" --num-processes $((2 * $(nproc))) --logbase "testlog-$1" 2>&1 |
+    grep --line-buffered -E '^ *[0-9]+/[0-9]+ '
   ended=${PIPESTATUS[0]}
   python3 "$top/tests/lib/count.py" "$1" "$build/meson-logs/testlog-$1.json" "$log" "$brief"
   # Ended in the middle, it has a log of what was run until then.

@@ -207,6 +207,13 @@ static void tell_kept_out(const char *path, const char *absolute) {
            g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
 }
 
+static void tell_not_mounted(const char *path, const char *absolute) {
+  g_autofree char *conf = g_build_filename(absolute, "store.conf", NULL);
+  cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store; %s", path,
+           access(conf, F_OK) == 0 ? "it is a store's own directory: name the mountpoint"
+                                   : "'quorumfs mount -c --remove MOUNTPOINT' mounts one");
+}
+
 static void tell_not_found(const char *path, const char *absolute) {
   g_autoptr(QfsMount) dead = find_dead_mount(absolute);
   /* not even root, without allow_other */
@@ -215,7 +222,7 @@ static void tell_not_found(const char *path, const char *absolute) {
     return;
   }
   if (dead == NULL) {
-    cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store", path);
+    tell_not_mounted(path, absolute);
     return;
   }
   g_autofree char *program = qfs_shell_program();
@@ -269,6 +276,38 @@ gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, c
   }
   *out_root = g_steal_pointer(&root);
   return TRUE;
+}
+
+#define LINKS_MAX 40 /* as the kernel has it */
+
+/* Newly allocated, absolute. */
+static char *follow_links(const char *given, gboolean last_too) {
+  char *path = g_canonicalize_filename(given, NULL);
+  for (int i = 0; i < LINKS_MAX; i++) {
+    g_autofree char *name = g_path_get_basename(path), *above = g_path_get_dirname(path);
+    g_autofree char *dir = qfs_mountpoint_resolve(above);
+    g_free(path);
+    path = g_build_filename(dir, name, NULL);
+    g_autofree char *target = last_too ? g_file_read_link(path, NULL) : NULL;
+    if (target == NULL)
+      break;
+    g_free(path);
+    path = g_canonicalize_filename(target, dir);
+  }
+  return path;
+}
+
+gboolean cli_find_target(const char *path, gboolean or_itself, gboolean last_too, char **out_root,
+                         char **out_key) {
+  if (!cli_find_mount(path, or_itself, out_root, out_key))
+    return FALSE;
+  g_autofree char *target = follow_links(path, last_too),
+                  *named = g_build_filename(*out_root, *out_key, NULL);
+  if (strcmp(target, named) == 0)
+    return TRUE;
+  g_clear_pointer(out_root, g_free);
+  g_clear_pointer(out_key, g_free);
+  return cli_find_mount(target, or_itself, out_root, out_key);
 }
 
 gboolean cli_is_reserved(const char *path, const char *key) {

@@ -86,6 +86,9 @@ int cli_print_version(void); /* exit status */
  * `out_key` (may be NULL): the path relative to it. FALSE: an error was printed; also, without
  * `or_itself`, where another file system is mounted over the path. */
 gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key);
+/* The same of where symbolic links on the way lead; with `last_too` also one at the end. */
+gboolean cli_find_target(const char *path, gboolean or_itself, gboolean last_too, char **out_root,
+                         char **out_key);
 
 /* TRUE: `path` is no key, but the store's own, and an error was printed. `key`: from
  * cli_find_mount. */

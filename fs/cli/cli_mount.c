@@ -147,7 +147,8 @@ static gboolean check_new(QfsOptions *options) {
   }
   options->is_new = !is_there;
   if (options->is_new && options->existing) {
-    cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted?",
+    cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted? "
+              "If only this directory is lost, name a node: -o node1=DIR",
               store);
     return FALSE;
   }
@@ -307,7 +308,7 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
 }
 
 /* Where a killed daemon's mount is, and no store is named, that mount's store is meant: the default
- * one would look like lost data. Without any option it is mounted as it was. FALSE: it is not
+ * one would look like lost data. Without other options it is mounted as it was. FALSE: it is not
  * known, or not there, or another user's. */
 static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean has_options,
                                  GError **error) {
@@ -336,7 +337,7 @@ static gboolean parse_options(const Flags *flags, QfsOptions *options, const cha
   for (char **list = flags->lists; list != NULL && *list != NULL; list++)
     if (!qfs_options_add(options, *list, error))
       return FALSE;
-  if (!adopt_dead_mount(options, path, flags->lists != NULL, error))
+  if (!adopt_dead_mount(options, path, has_other_options(flags->lists), error))
     return FALSE;
   if (!qfs_options_finish(options, error))
     return FALSE;

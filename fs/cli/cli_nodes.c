@@ -125,7 +125,9 @@ int cli_nodes(int argc, char **argv) {
     return status;
   guint count = g_strv_length(arguments);
   if (count == 2) {
-    cli_fail(CLI_CODE_USAGE, "nodes: a state is missing; see 'quorumfs nodes --help'");
+    cli_fail(CLI_CODE_USAGE, "nodes: %s is missing; see 'quorumfs nodes --help'",
+             g_ascii_isdigit(*arguments[0]) && !g_ascii_isdigit(*arguments[1]) ? "PATH"
+                                                                               : "a state");
     return CLI_USAGE;
   }
   g_autofree char *path = count > 0 ? g_strdup(arguments[0]) : cli_choose_mount("nodes");

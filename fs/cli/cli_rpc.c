@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
-#define LINKS_MAX 40 /* as the kernel has it */
 
 static int failed(const char *path, int error, const char *explanation) {
   if (explanation == NULL || *explanation == '\0')
@@ -150,24 +149,6 @@ static gboolean look_up_parents(const char *root, const char *key, gboolean make
   return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;
 }
 
-/* The file that '>' would write to, or the name that rm(1) would remove: symbolic links on the way
- * are followed, for a put also the last one. Newly allocated, absolute. */
-static char *follow_links(const CliChange *change) {
-  char *path = g_canonicalize_filename(change->path, NULL);
-  for (int i = 0; i < LINKS_MAX; i++) {
-    g_autofree char *name = g_path_get_basename(path), *above = g_path_get_dirname(path);
-    g_autofree char *dir = qfs_mountpoint_resolve(above);
-    g_free(path);
-    path = g_build_filename(dir, name, NULL);
-    g_autofree char *target = change->deletes ? NULL : g_file_read_link(path, NULL);
-    if (target == NULL)
-      break;
-    g_free(path);
-    path = g_canonicalize_filename(target, dir);
-  }
-  return path;
-}
-
 int cli_rpc(const CliChange *change) {
   const char *path = change->path;
   g_autofree char *root = NULL, *key = NULL;
@@ -178,16 +159,8 @@ int cli_rpc(const CliChange *change) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key does not end in '/'", path);
     return CLI_FAILED;
   }
-  if (!cli_find_mount(path, FALSE, &root, &key))
-    return CLI_FAILED;
-  g_autofree char *target = follow_links(change), *named = g_build_filename(root, key, NULL);
-  if (strcmp(target, named) != 0) {
-    g_clear_pointer(&root, g_free);
-    g_clear_pointer(&key, g_free);
-    if (!cli_find_mount(target, FALSE, &root, &key))
-      return CLI_FAILED;
-  }
-  if (cli_is_reserved(path, key))
+  /* The file that '>' would write to, or the name that rm(1) would remove. */
+  if (!cli_find_target(path, FALSE, !change->deletes, &root, &key) || cli_is_reserved(path, key))
     return CLI_FAILED;
   gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
                                           strtoull(change->if_timestamp, NULL, 10) == 0);

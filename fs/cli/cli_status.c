@@ -5,6 +5,7 @@
 #include "fs/mount/temporary.h"
 
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 static const char *path_of(GPtrArray *mounts, guint i) {
@@ -108,6 +109,21 @@ static int exit_status(const char *text, gboolean json) {
   return CANNOT_TELL;
 }
 
+/* On a terminal that is too low the verdict has scrolled away. */
+static void repeat_verdict(const char *text) {
+  struct winsize size;
+  const char *end = strstr(text, "\n\n");
+  if (end == NULL || ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0)
+    return;
+  g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
+  gsize rows = 0;
+  for (char **line = lines; *line != NULL; line++)
+    rows += 1 + strlen(*line) / size.ws_col;
+  g_autofree char *verdict = g_strdup_printf("\n%.*s\n", (int)(end - text), text);
+  if (rows > size.ws_row)
+    cli_print(verdict);
+}
+
 int cli_status(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
@@ -146,7 +162,9 @@ int cli_status(int argc, char **argv) {
   }
   if (!cli_print(text))
     return CANNOT_TELL;
-  if (!json)
+  if (!json) {
+    repeat_verdict(text);
     cli_tell_older(root);
+  }
   return exit_status(text, json);
 }

@@ -137,6 +137,8 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   }
   if (pidfd >= 0)
     close(pidfd);
+  if (status == CLI_OK && stale)
+    qfs_mountpoint_remove_marked(path);
   if (status == CLI_OK && !lazy)
     tell_remount(mount);
   return status;

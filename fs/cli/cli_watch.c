@@ -205,7 +205,7 @@ int cli_watch(int argc, char **argv) {
     return CLI_USAGE;
   }
   g_autofree char *root = NULL, *key = NULL;
-  if (!cli_find_mount(arguments[0], TRUE, &root, &key))
+  if (!cli_find_target(arguments[0], TRUE, g_str_has_suffix(arguments[0], "/"), &root, &key))
     return CLI_FAILED;
   while (g_str_has_suffix(key, "/"))
     key[strlen(key) - 1] = '\0';

@@ -110,6 +110,8 @@ static int run_for_mount8(int argc, char **argv) {
  * place. */
 static void open_standard_files(void) {
   int fd;
+  if (fcntl(STDIN_FILENO, F_GETFD) < 0) /* reading it still fails: it is no empty value */
+    (void)!open("/dev/null", O_WRONLY);
   do
     fd = open("/dev/null", O_RDWR);
   while (fd >= 0 && fd <= STDERR_FILENO);
@@ -120,13 +122,19 @@ static void open_standard_files(void) {
 int main(int argc, char **argv) {
   open_standard_files();
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
-  if (g_strcmp0(name, "mount.fuse.quorumfs") == 0) {
+  /* Without that helper in /sbin, mount.fuse runs "quorumfs SOURCE MOUNTPOINT -o OPTIONS". */
+  const gboolean is_by_mount_fuse = argc == 5 && argv[1][0] == '/' && strcmp(argv[3], "-o") == 0;
+  if (is_by_mount_fuse || g_strcmp0(name, "mount.fuse.quorumfs") == 0) {
     const int status = run_for_mount8(argc, argv);
     return status == CLI_OK ? CLI_OK : status == CLI_USAGE ? MOUNT8_USAGE : MOUNT8_FAILED;
   }
   if (argc < 2) {
     cli_error("a command is missing; see 'quorumfs --help'");
     return CLI_USAGE;
+  }
+  if (argc == 3 && strcmp(argv[1], "help") == 0) {
+    argv[1] = argv[2];
+    argv[2] = "--help";
   }
   const char *command = argv[1];
   if (strcmp(command, "--help") == 0 || strcmp(command, "-h") == 0 || strcmp(command, "help") == 0)

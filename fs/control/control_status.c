@@ -52,8 +52,10 @@ char *control_node_state_text(const QfsNodeStatus *node) {
   return g_strdup(control_state_name(node->state));
 }
 
+/* In ASCII: printf counts bytes for the width of a column. */
 static char *size_text(guint64 bytes) {
-  return g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
+  g_autofree char *text = g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
+  return g_utf8_normalize(text, -1, G_NORMALIZE_ALL);
 }
 
 #define BUSIEST_TOLD 50
@@ -128,9 +130,13 @@ static void append_node(GString *out, guint number, const QfsNodeStatus *node, c
       control_node_reports(node) ? size_text(node->replica.disk_free) : g_strdup("-");
   g_autofree char *lag =
       node->in_sync ? g_strdup_printf("%" G_GUINT64_FORMAT, node->lag) : g_strdup("-");
+  const char *dir = place(node->dir, store);
+  const gboolean fits = strlen(dir) <= strlen("directory");
   g_string_append_printf(out, "%-4u  %-15s  %-7s  %5s  %8" G_GUINT64_FORMAT "  %9s  %9s  %s\n",
                          number, state, node->in_sync ? "yes" : "no", lag, node->replica.records,
-                         bytes, space, place(node->dir, store));
+                         bytes, space, fits ? dir : "its own:");
+  if (!fits)
+    g_string_append_printf(out, "      %s\n", dir);
   append_progress(out, node);
   if (!node->in_sync && node->behind >= 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
@@ -179,8 +185,8 @@ static void append_log(GString *out, const QfsControl *control) {
 
 static void append_size(GString *out, const QfsEngineStatus *status, guint64 size_max) {
   g_autofree char *used = size_text(status->value_bytes), *limit = size_text(size_max);
-  g_string_append_printf(out, "values     %s%s%s\n", used, size_max != 0 ? " of at most " : "",
-                         size_max != 0 ? limit : "");
+  g_string_append_printf(out, "values     %s%s%s\n", status->recovering ? "not known yet" : used,
+                         size_max != 0 ? " of at most " : "", size_max != 0 ? limit : "");
 }
 
 static void append_numbers(GString *out, const QfsEngineStatus *status) {
@@ -230,6 +236,8 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   append_verdict(out, verdict);
   g_string_append_printf(out, "store      %s\n           %s\n", store, status->store);
   g_string_append_printf(out, "daemon     quorumfs %s, process %d\n", QFS_VERSION, (int)getpid());
+  if (control->engine->config.sync)
+    g_string_append(out, "sync       each write is on stable storage before it returns\n");
   if (control->metrics_url != NULL)
     g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
   g_string_append_printf(out,

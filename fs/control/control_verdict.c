@@ -195,18 +195,24 @@ static void append_margin(GString *out, guint margin, gboolean more, gboolean is
 
 typedef enum { SPACE_FOR_ALL, SPACE_FOR_SHORT_WRITES, NO_SPACE } Space;
 
-/* What can enough nodes take? They may be up and lack space. */
-static Space space_on_disks(const QfsEngineStatus *status) {
-  guint up = 0, full = 0, nearly_full = 0;
-  for (guint i = 0; i < members(status); i++) {
-    const QfsNodeStatus *node = &status->node[i];
-    up += node->state == QFS_NODE_STATE_UP;
-    full += node->state == QFS_NODE_STATE_UP && node->is_full;
-    nearly_full += node->state == QFS_NODE_STATE_UP && (node->is_full || node->is_nearly_full);
+/* Nodes that are up, and have no more space than this. */
+static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
+  QfsNodeSet nodes = 0;
+  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_UP); rest != 0; rest &= rest - 1) {
+    const QfsNodeStatus *node = &status->node[__builtin_ctzll(rest)];
+    if (node->is_full || (node->is_nearly_full && space != NO_SPACE))
+      nodes |= rest & -rest;
   }
-  if (!status->quorum || nearly_full == 0 || up - nearly_full >= status->write_quorum)
-    return SPACE_FOR_ALL;
-  return up - full >= status->write_quorum ? SPACE_FOR_SHORT_WRITES : NO_SPACE;
+  return status->quorum ? nodes : 0;
+}
+
+/* The store does without as many full nodes as may fail. With more, writes fail. */
+static Space space_on_disks(const QfsEngineStatus *status) {
+  Space space = NO_SPACE;
+  while (space != SPACE_FOR_ALL &&
+         (guint)__builtin_popcountll(nodes_with(status, space)) <= control_may_fail(status))
+    space--;
+  return space;
 }
 
 /* What does the option size= leave? */
@@ -266,6 +272,11 @@ static void append_shared(GString *out, QfsNodeSet nodes) {
   g_string_append_printf(out, "; %s share a disk, which must not fail", names);
 }
 
+static void append_tight(GString *out, QfsNodeSet nodes) {
+  g_autofree char *names = control_name_nodes(nodes);
+  g_string_append_printf(out, "; room runs out for %s", names);
+}
+
 static void append_loss(GString *out, const QfsEngineStatus *status) {
   if (status->given_up == 0)
     return;
@@ -310,6 +321,8 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     g_string_append_printf(out, "; %s, and long writes fail",
                            by_size ? "the values take nearly all of size="
                                    : "the disks are nearly full");
+  else if (nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0)
+    append_tight(out, nodes_with(status, SPACE_FOR_SHORT_WRITES));
   else if (shared != 0)
     append_shared(out, shared);
   else if (!lacks_some(status))
@@ -456,8 +469,13 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
     add_remedy(out, "delete keys, or unmount, and mount with a size= of more than %s", size);
   }
-  if (space_on_disks(status) != SPACE_FOR_ALL)
-    add_remedy(out, "delete keys, or make room on the disks of the nodes");
+  const QfsNodeSet tight = nodes_with(status, SPACE_FOR_SHORT_WRITES);
+  if (tight != 0) {
+    g_autofree char *names = control_name_nodes(tight);
+    add_remedy(out, "delete keys, or make room on the disk%s of %s",
+               (tight & (tight - 1)) != 0 ? "s" : "",
+               tight == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
+  }
   add_shared_remedy(out, status);
   add_lost_remedy(out, status, program, path);
   if (status->given_up != 0)
@@ -479,7 +497,8 @@ ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *m
     verdict->health = CONTROL_CANNOT_WRITE;
   else if (up < members(status) || space_of(status) == SPACE_FOR_SHORT_WRITES ||
            status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||
-           status->given_up != 0 || qfs_disks_shared(status) != 0)
+           status->given_up != 0 || nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0 ||
+           qfs_disks_shared(status) != 0)
     verdict->health = CONTROL_DEGRADED;
   else
     verdict->health = CONTROL_HEALTHY;

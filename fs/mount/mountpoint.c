@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #ifndef MOVE_MOUNT_BENEATH /* Linux 6.5; older headers lack it, older kernels refuse it */
@@ -237,6 +238,9 @@ QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError 
   return examine(point, create, error) ? g_steal_pointer(&point) : NULL;
 }
 
+/* Marks a directory that is to go with the mount, whichever process ends that. */
+#define REMOVE_XATTR "user.quorumfs.remove-at-unmount"
+
 static gboolean make_directory(QfsMountpoint *point, const char *path, GError **error) {
   struct stat st;
   if (stat(path, &st) == 0)
@@ -244,10 +248,11 @@ static gboolean make_directory(QfsMountpoint *point, const char *path, GError **
   g_autofree char *parent = g_path_get_dirname(path);
   if (!make_directory(point, parent, error))
     return FALSE;
-  if (mkdir(path, 0777) == 0)
-    g_ptr_array_add(point->made, g_strdup(path));
-  else if (errno != EEXIST)
-    return fail(error, path, g_strerror(errno));
+  if (mkdir(path, 0777) != 0)
+    return errno == EEXIST || fail(error, path, g_strerror(errno));
+  g_ptr_array_add(point->made, g_strdup(path));
+  if (point->remove)
+    lsetxattr(path, REMOVE_XATTR, "", 0, 0); /* without it only this process knows */
   return TRUE;
 }
 
@@ -301,6 +306,13 @@ void qfs_mountpoint_withdraw(QfsMountpoint *point) {
   for (guint i = point->made->len; i-- > 0;)
     rmdir(g_ptr_array_index(point->made, i));
   g_ptr_array_set_size(point->made, 0);
+}
+
+void qfs_mountpoint_remove_marked(const char *path) {
+  g_autoptr(QfsMount) mount = qfs_mounts_find(path);
+  g_autofree char *parent = g_path_get_dirname(path);
+  if (mount == NULL && lgetxattr(path, REMOVE_XATTR, NULL, 0) == 0 && rmdir(path) == 0)
+    qfs_mountpoint_remove_marked(parent);
 }
 
 static gboolean unmount_by_fusermount(const char *path, gboolean lazy, GError **error) {

@@ -66,6 +66,9 @@ gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **er
 /* Removes what prepare made, once nothing is mounted there: who writes there then gets an error,
  * and not the bare directory. */
 void qfs_mountpoint_withdraw(QfsMountpoint *point);
+/* After an unmount: removes the empty directories that an earlier mount with `remove` made for
+ * `path`, and could not remove because it was killed. */
+void qfs_mountpoint_remove_marked(const char *path);
 
 /* Unmounts, as root by umount2(2), else by fusermount3. `lazy` detaches although files are open. */
 gboolean qfs_mountpoint_unmount(const char *path, gboolean lazy, GError **error);

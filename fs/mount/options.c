@@ -326,7 +326,9 @@ gboolean qfs_options_settle(QfsOptions *options, GError **error) {
     if (engine->node_dirs[i] == NULL)
       continue;
     if (i >= engine->nodes)
-      return fail(error, "option node%u=: there are only %u nodes", i + 1, engine->nodes);
+      return fail(error,
+                  "option node%u=: there are only %u nodes; more are added by nodes=N,replicas=K",
+                  i + 1, engine->nodes);
     for (guint j = 0; j < i; j++)
       if (engine->node_dirs[j] != NULL && strcmp(engine->node_dirs[i], engine->node_dirs[j]) == 0)
         return fail(error, "options node%u= and node%u= name the same directory", j + 1, i + 1);

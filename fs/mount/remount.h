@@ -10,6 +10,9 @@
 
 G_BEGIN_DECLS
 
+/* The options of the last mount that this one lacks, for -o; newly allocated. NULL: there are
+ * none. */
+char *qfs_remount_dropped(const QfsOptions *options);
 /* To be called while the store is locked. Where it fails, only the options will be missing. */
 void qfs_remount_remember(const QfsOptions *options);
 

@@ -14,8 +14,8 @@
  *
  * Invariants
  *  W1. Everything that happens is an event; nothing depends on real time, addresses or hash order,
- * so a seed and the options decide every event. W2. State machines are entered from events only,
- * never from their own effects (env.h E1).
+ *      so a seed and the options decide every event.
+ *  W2. State machines are entered from events only, never from their own effects (env.h E1).
  *
  * Threading: one thread.
  */

@@ -268,20 +268,25 @@ static void test_lost_majority(void) {
 
 static void test_all_full(void) {
   QfsEngineStatus *status = healthy();
-  for (guint i = 0; i < 4; i++)
+  for (guint i = 0; i < 5; i++)
     status->node[i].is_full = TRUE;
   assert_verdict(status, CONTROL_CANNOT_WRITE, "the disks are full; deletes go on, and make room",
                  "delete keys, or make room on the disks of the nodes");
   status = healthy();
-  for (guint i = 0; i < 4; i++)
+  for (guint i = 0; i < 3; i++)
     status->node[i].is_nearly_full = TRUE;
   assert_verdict(status, CONTROL_DEGRADED,
                  "all 5 nodes are up; the disks are nearly full, and long writes fail",
-                 "delete keys, or make room on the disks of the nodes");
+                 "delete keys, or make room on the disks of nodes 1, 2 and 3");
   status = healthy();
-  for (guint i = 0; i < 3; i++) /* the others can take each key */
+  for (guint i = 0; i < 3; i++) /* too many to do without */
     status->node[i].is_full = TRUE;
-  assert_verdict(status, CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
+  assert_verdict(status, CONTROL_CANNOT_WRITE, "the disks are full; deletes go on, and make room",
+                 "delete keys, or make room on the disks of nodes 1, 2 and 3");
+  status = healthy();
+  status->node[2].is_full = TRUE;
+  assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; room runs out for node 3",
+                 "delete keys, or make room on the disk of node 3");
 }
 
 /* The option size= is no matter of disks: a store that is all of it has room again when something

@@ -7,12 +7,13 @@
  *
  * Meaning
  *  L1. The coordinator is with the first group, at that group's lowest node ("its place"; node 1
- * unless the groups say otherwise). Messages flow between the coordinator and nodes only. L2. A
- * node outside of the first group is cut off in both directions. L3. A cut `A>B` loses what goes
- * from A to B: with A the coordinator's place, requests to B; with B its place, answers of A. Cuts
- * between two other nodes change nothing: nodes do not talk to one another. L4. A node with delay D
- * answers D later: half of it on the way there, half on the way back. Each message, request or
- * answer, is lost with the node's probability of loss.
+ *      unless the groups say otherwise). Messages flow between the coordinator and nodes only.
+ *  L2. A node outside of the first group is cut off in both directions.
+ *  L3. A cut `A>B` loses what goes from A to B: with A the coordinator's place, requests to B; with
+ *      B its place, answers of A. Cuts between two other nodes change nothing: nodes do not talk to
+ *      one another.
+ *  L4. A node with delay D answers D later: half of it on the way there, half on the way back. Each
+ *      message, request or answer, is lost with the node's probability of loss.
  *
  * A pure value: no allocation, no threads; copied by assignment.
  */

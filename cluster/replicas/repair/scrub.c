@@ -75,6 +75,8 @@ static const char *waits_for(const QfsCoordinator *c) {
   if (!c->view_stable || c->view_dirty || !c->quorum || c->blocked ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
     return "a quorum";
+  if (c->view.base != c->view.in_sync && c->rebalance.run == NULL && !qfs_rebalance_is_due(c))
+    return "the nodes that are away";
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c))
     return "data on the move";
   return c->tombstone_gc.run != NULL ? "collecting tombstones" : NULL;

@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+# Goal: what a user asked of one mount is not lost silently at the next one, also after a kill; and commands say what is missing.
+. "$(dirname "$0")/../lib/tap.sh"
+mount_it() { # ARGUMENT...
+  "$QUORUMFS" mount "$@" "$mnt" >"$work/out" 9>&- || exit 1
+  daemon=$(status_number pid)
+  echo "$daemon" >>"$work/pids"
+}
+kill_it() { kill_daemon; within 60 dead "$daemon"; }
+
+rmdir "$mnt"
+mount_it -c --remove -o "store=$store,sync,size=50M,timeout=9000"
+kill_it
+mount_it -o existing
+is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill 'existing' alone keeps the options"
+has "$("$QUORUMFS" status "$mnt")" "sync       each write" "status tells of sync"
+has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -c --remove -o" "umount tells how to mount it so again"
+passes "the mountpoint goes although the daemon that made it was killed" test ! -e "$mnt"
+fails_with 3 "'quorumfs mount -c" "status of what is not mounted names the command" "$QUORUMFS" status "$mnt"
+
+mount_it -c --remove -o "store=$store,timeout=8000"
+is "$(grep ^without "$work/out")" "without these options of the last mount: sync,size=50M" "options that are left out are named"
+fails_with 3 "name the mountpoint" "status of the store's directory" "$QUORUMFS" status "$store"
+fails_with 2 "PATH is missing" "nodes without a path" "$QUORUMFS" nodes 2 down
+has "$("$QUORUMFS" help put)" "--if-timestamp" "help with a command"
+echo kept >"$mnt/k"
+fails_with 1 "standard input" "a closed input is no empty value" sh -c '"$0" put "$1" - <&-' "$QUORUMFS" "$mnt/k"
+is "$(cat "$mnt/k")" kept "and changes nothing"
+
+mkdir "$mnt/d" && ln -s d "$mnt/current"
+write_until_told() { echo 1 >"$mnt/current/f" && grep -q "put d/f" "$work/told"; }
+for path in current/ current/f; do
+  : >"$work/told"
+  timeout 60 "$QUORUMFS" watch -n 1 "$mnt/$path" >>"$work/told" 9>&- &
+  passes "watch $path follows the symbolic link" within 30 write_until_told
+  wait $!
+done
+
+set_state 2 down
+on_terminal() { python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' sh -c 'stty rows $2 cols 80; "$0" status "$1"' "$QUORUMFS" "$mnt" "$1"; }
+has "$(on_terminal 24 | tail -2)" "DEGRADED: node 2 is down" "on a low terminal status ends with its verdict"
+is "$(on_terminal 99 | grep -c DEGRADED)" 1 "on a high one it tells it once"
+
+kill_it
+"$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+passes "umount of a dead mount removes the mountpoint, too" test ! -e "$mnt"
+mkdir "$mnt"
+passes "it mounts when called as mount.fuse does" "$QUORUMFS" "$store" "$mnt" -o rw 9>&-
+"$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+passes "a mountpoint that the user made stays" test -d "$mnt"
+finish
