@@ -44,6 +44,7 @@ mount_tests = {
   'gc': 450,
   'resize': 600,
   'rename': 1200,
+  'rename_large': 600,
   'overlay': 400,
   'exercise': 900,
   'links': 600,

@@ -7,6 +7,7 @@ if [ "$(git -C "$top" rev-parse --is-shallow-repository 2>/dev/null)" != false ]
   skip "$title" "no history here"
   finish
 fi
+unset QUORUMFS_BUILD_DIR # or the mount.sh of 0.2.0 would take this version for its own
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 git clone -q --no-hardlinks "$top" ~/quorumfs && cd ~/quorumfs || exit 1
 blocks $page "$title"

@@ -394,8 +394,10 @@ def test_names(mount):
     put("a", b"1")
     put("b", b"2")
     check("RENAME_NOREPLACE spares the target", error(rename2, "a", "b", RENAME_NOREPLACE) == "EEXIST")
-    check("RENAME_EXCHANGE is refused", error(rename2, "a", "b", RENAME_EXCHANGE) == "EINVAL")
-    check("an engine without links refuses them", error(os.link, p("a"), p("l")) == "EINVAL")
+    rename2("a", "b", RENAME_EXCHANGE)
+    check("RENAME_EXCHANGE exchanges, by the same rules as over replicas", (get("a"), get("b")) == (b"2", b"1"))
+    os.link(p("b"), p("l"))
+    check("a link is another name", get("l") == b"1" and os.stat(p("b")).st_nlink == 2)
     check("a name of 256 bytes is too long", error(os.stat, p("n" * 256)) == "ENAMETOOLONG")
     check(".quorumfs is taken", error(os.mkdir, p(".quorumfs")) == "EEXIST" and
           ".quorumfs" not in os.listdir(mnt))

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Goal: a directory with many names is renamed like one with ten, and is whole under one name after kill -9 at any moment.
+# NAMES says how many. Times are told, and not judged.
+names=${NAMES:-10000}
+: "${WATCHDOG_SECONDS:=$((600 + names / 200))}"
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=20000
+mount_store || exit 1
+python3 - "$mnt" "$names" <<'END'
+import os, statistics, sys, time
+os.chdir(sys.argv[1])
+sizes = {"small": 10, "large": int(sys.argv[2])}
+for name, count in sizes.items():
+    os.mkdir(name)
+    for i in range(count):
+        os.mknod(f"{name}/{i}")
+times = {name: [] for name in sizes}
+for _ in range(101):
+    for name in sizes:
+        begin = time.perf_counter()
+        os.rename(name, "moved")
+        times[name].append(time.perf_counter() - begin)
+        os.rename("moved", name)
+for name, count in sizes.items():
+    print(f"# {count} names: median {statistics.median(times[name]) * 1e6:.0f} us")
+END
+is "$?" 0 "both are renamed by rename(2)"
+
+has_renamed() { [ "$(status_number renames)" -gt "$1" ]; }
+for round in 1 2 3 4 5; do
+  enough=$(($(status_number renames) + RANDOM % 200))
+  (cd "$mnt" && exec perl -e '1 while rename("large", "small/large") || rename("small/large", "large")') 9>&- &
+  mover=$!
+  passes "round $round: it moves to and fro" within 60 has_renamed $enough
+  kill_daemon
+  wait $mover
+  mount_store || exit 1
+  found=$(for dir in large small/large; do [ ! -d "$mnt/$dir" ] || ls -U "$mnt/$dir" | wc -l; done)
+  is "$found" "$names" "round $round: after kill -9 it has one name, and all its files"
+done
+unmount_store
+finish
