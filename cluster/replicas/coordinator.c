@@ -467,6 +467,13 @@ gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
   return !c->serving && c->recovery == NULL && qfs_peers_in(c, PEER_OPENING) == 0;
 }
 
+gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
+  const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  const gboolean lacks_nodes =
+      !qfs_view_allows(c, trusted) || qfs_set_size(trusted) < qfs_write_quorum(qfs_replicas(c));
+  return !lacks_nodes || qfs_peers_in(c, PEER_JOINING) == 0;
+}
+
 gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
   if (!c->serving || c->recovery != NULL || !c->view_stable || !qfs_is_settled(c))
     return FALSE;

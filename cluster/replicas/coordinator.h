@@ -96,6 +96,8 @@ void qfs_coordinator_discard(QfsCoordinator *coordinator, QfsObjectId object);
 
 /* Questions. */
 gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator); /* start is over */
+/* FALSE: it serves, but requests are refused until nodes have caught up, and these are at it. */
+gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
 /* Start can't go on without more nodes (no majority, or no in-sync holder among those that
  * opened). */
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);

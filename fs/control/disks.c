@@ -75,7 +75,8 @@ char *qfs_disks_describe(const QfsEngineStatus *status) {
   if (disks.count == 0)
     return NULL;
   if (disks.count == 1)
-    return g_strdup("all nodes are on one, which must not fail");
+    return g_strdup_printf("all nodes%s are on one, which must not fail",
+                           qfs_disks_count(status) == 1 ? "" : " that are up");
   GString *out = g_string_new(NULL);
   for (guint i = 0; i < disks.count; i++) {
     g_autofree char *names = control_name_nodes(disks.nodes[i]);

@@ -210,6 +210,11 @@ static void open_writer_unlock(QfsCall *call) {
   }
   if (truncates && inode->known == QFS_KNOWN_NOTHING && get_first_unlock(call))
     return;
+  if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
+    g_mutex_unlock(&call->fs->lock); /* without a write nobody would be told */
+    qfs_call_reply_status(call, "truncation", QFS_OVERFLOW);
+    return;
+  }
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
   handle->truncates = handle->replacing = handle->owes = truncates;
   handle->emptied_ns = truncates ? qfs_fs_now_ns() : 0;

@@ -56,6 +56,7 @@ is "$(sql "$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where
   "which does not drag the clock along"
 is "$("$QUORUMFS" put "$mnt/end" x --timestamp 18446744073709551615)" applied "the greatest timestamp"
 fails_with 1 "Value too large" "nothing is above it" bash -c "echo y > '$mnt/end'"
+fails_with 1 "Value too large" "nor is an empty value" bash -c ": > '$mnt/end'"
 is "$(cat "$mnt/end")" x "the value stays"
 passes "but rm ties and wins" rm "$mnt/end"
 fails_with 1 "Value too large" "nor above its tombstone" bash -c "echo y > '$mnt/end'"

@@ -256,7 +256,31 @@ static void test_overdue_scrub(void) {
   hand_free(hand);
 }
 
+static gboolean has_scrubbed_since(Hand *hand, gconstpointer runs) {
+  return qfs_coordinator_scrubs(hand->coordinator) > *(const guint64 *)runs;
+}
+
+static void test_lost_write(void) {
+  /* Two disks kept the page with the former version. The third has the only good copy. */
+  Hand *hand = hand_new(3, 3);
+  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(3));
+  g_autoptr(QfsRecord) old = qfs_record_ref(hand_row(hand, 1, "key"));
+  g_assert_cmpint(hand_put(hand, "key", "new"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(3));
+  set_row(hand, 1, "key", old);
+  set_row(hand, 2, "key", old);
+  const guint64 runs = qfs_coordinator_scrubs(hand->coordinator);
+  g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  hand_run_until(hand, has_scrubbed_since, &runs);
+  for (guint node = 1; node <= 3; node++)
+    g_assert_cmpint(qfs_record_compare(hand_row(hand, node, "key"), old), >, 0);
+  hand_free(hand);
+}
+
 void directed_damage_add(void) {
+  g_test_add_func("/damage/write-lost-at-most-holders", test_lost_write);
   g_test_add_func("/damage/scrub-that-is-overdue", test_overdue_scrub);
   g_test_add_func("/damage/record-that-returns-with-its-node", test_record_that_returns);
   g_test_add_func("/damage/newest-copy-at-who-stood-in", test_stand_in);

@@ -83,7 +83,34 @@ static void test_delete(void) {
   hand_free(hand);
 }
 
+static void test_behind_refused(void) {
+  /* Requests that saw a write which is then refused decide anew: nothing of it shows. */
+  Hand *hand = hand_new(3, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v'), *twice = g_strnfill(2 * SIZE, 'v');
+  g_assert_cmpint(hand_put(hand, "long", value), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(3));
+  hand->full = qfs_set_all(3);
+  hand->full_types = HAND_TYPE(APPLY);
+  QfsRequest *refused = hand_put_request("new", "value");
+  hand_submit(hand, refused);
+  g_assert_cmpint(hand_rmdir(hand, "new"), ==, QFS_NOT_FOUND);
+  g_assert_cmpint(hand_wait(hand, refused), ==, QFS_NO_SPACE);
+
+  hand->read_us = HAND_SECOND / 10; /* the second append still reads the last chunk */
+  refused = hand_append_request("long", "refused");
+  QfsRequest *append = hand_append_request("long", value);
+  hand_submit(hand, refused);
+  hand_submit(hand, append);
+  g_assert_cmpint(hand_wait(hand, refused), ==, QFS_NO_SPACE);
+  hand->full = 0;
+  g_assert_cmpint(hand_wait(hand, append), ==, QFS_OK);
+  g_autofree char *stored = hand_get(hand, "long");
+  g_assert_true(g_strcmp0(stored, twice) == 0);
+  hand_free(hand);
+}
+
 void directed_room_add(void) {
+  g_test_add_func("/room/behind-a-refused-write", test_behind_refused);
   g_test_add_func("/room/one-full-disk-that-is-needed", test_one_full);
   g_test_add_func("/room/garbage-is-waited-for", test_garbage);
   g_test_add_func("/room/delete-behind-what-has-no-room", test_delete);

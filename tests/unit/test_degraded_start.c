@@ -70,6 +70,7 @@ static void test_one_lost(Fixture *f, gconstpointer data) {
   write_with_two_away(f);
   lose(f, 5);
   open_engine(f);
+  assert_all(f); /* at once */
   wait_until(f, is_settled, GUINT_TO_POINTER(5));
   assert_all(f);
   g_assert_cmpint(put(f, "k0", "first"), ==, QFS_OK);

@@ -6,10 +6,11 @@
  *
  *   - what was written since the settled mark is on its way to all of them, or was recovered: the
  *     newest one wins;
- *   - below the mark every holder has had it on stable storage. The newest version wins that is not
- *     lacked by more than half of the holders; a row that can't be read counts as one that does not
- *     lack it, for something is stored there. So neither a row that was lost nor one that came back
- *     out of nothing spreads.
+ *   - below the mark every holder has had it on stable storage. The newest version wins, unless
+ *     more than half of the holders show that it was deleted and forgotten: they have no row, or an
+ *     older version that was written later. A row that can't be read, and a version that it
+ *     replaced, show no such thing. So neither a lost write nor a row that came back out of nothing
+ *     spreads.
  *
  * Then every holder is brought to that. A bad row is replaced only if it is still the one that was
  * looked at (storage/sqlite/bad_row.c); older rows are replaced by the usual rule; what more than
@@ -110,7 +111,9 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   guint n = 0;
   for (QfsNodeSet rest = work->holders; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    n += !found->bad && qfs_record_compare(found->record, version) < 0;
+    const gboolean was_replaced =
+        found->record != NULL && found->record->seq < version->seq && !BROKEN(lost_writes_outvote);
+    n += !found->bad && !was_replaced && qfs_record_compare(found->record, version) < 0;
   }
   return n;
 }

@@ -110,7 +110,8 @@ void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite 
     qfs_record_ref(newest);
   qfs_record_unref(key->newest);
   key->newest = newest;
-  wake_ack_waiters(c, key);
+  if (!BROKEN(refused_wakes_nobody))
+    wake_ack_waiters(c, key);
 }
 
 void qfs_key_set_base(QfsKey *key, QfsRecord *record) {

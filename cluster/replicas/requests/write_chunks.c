@@ -179,7 +179,8 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *base = t->txn.writes[0].base;
   if (qfs_op_is_dead(c, op))
     return;
-  if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(append_at_old_end)) {
+  if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(refused_built_on) &&
+      !BROKEN(append_at_old_end)) {
     qfs_chunks_close(t); /* full disks refused the base meanwhile */
     qfs_transaction_run(c, op);
     return;

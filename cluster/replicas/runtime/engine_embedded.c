@@ -8,6 +8,9 @@
 
 /* How long an open waits for nodes that neither serve nor fail. */
 #define OPEN_TIMEOUT_MS 30000
+/* For nodes that must catch up before anything is served. If that takes longer, `status` shows
+ * it. */
+#define CATCH_UP_TIMEOUT_MS 10000
 #define TOMBSTONE_GC_PERIOD_S 60
 /* Versions kept in memory as bases of further writes. */
 #define RECORD_CACHE_BYTES (8u << 20)
@@ -191,8 +194,10 @@ static gboolean wait_for_start(Embedded *self, GError **error) {
     return FALSE;
   }
   const gboolean serves = qfs_env_thread_wait(self->threads, qfs_coordinator_is_serving, 0);
-  if (serves)
+  if (serves) {
+    qfs_env_thread_wait(self->threads, qfs_coordinator_serves_all_it_can, CATCH_UP_TIMEOUT_MS);
     return qfs_store_ready(self->store, error) && resize(self);
+  }
   if (!qfs_store_is_new(self->store) && !qfs_store_is_resized(self->store))
     return qfs_store_ready(self->store, error);
   gboolean failed = FALSE;
