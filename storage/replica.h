@@ -129,7 +129,7 @@ typedef struct {
 typedef struct {
   QfsObjectId object;
   guint64 index; /* bytes [index * QFS_CHUNK_SIZE, ...) */
-  /* number of the write that brought it (record.h R5); 0: staged; up to schema 3: a timestamp */
+  /* number of the write that brought it (record.h R5); 0: staged */
   guint64 version;
   guint64 seq;
   GBytes *data; /* at most QFS_CHUNK_SIZE; what is missing reads as zeros; NULL in listings */

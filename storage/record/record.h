@@ -69,8 +69,7 @@ typedef struct {
   guint32 nlink;  /* LINKs that name it; 0: it is no such file */
   union {         /* one column: a value is no device */
     guint64 rdev; /* of special files */
-    /* of values: so many of its bytes are zeros that are not stored; 0 if they were made before
-     * this was counted */
+    /* of values: so many of its bytes are zeros that are not stored */
     guint64 holes;
   };
   guint64 size;                                  /* bytes; 0 for directories and tombstones */

@@ -10,9 +10,7 @@
  *
  * The checksum is XXH3 over a flat encoding of everything (encode() below), so a row that was lost,
  * added or changed is found at loading. The encoding that is in the file is kept in memory, and a
- * store writes only what differs: marks move often, the view hardly ever. What files of schema
- * versions 2, 5, 6 and 9 do not have is encoded, or summed, only where it says something, so that
- * their checksums hold.
+ * store writes only what differs: marks move often, the view hardly ever.
  *
  * One thread at a time, like the connection.
  */
@@ -22,96 +20,62 @@
 
 #include <string.h>
 
-/* Encoding: the scalars, then the view if there is one, then what came with schema version 3, with
- * 6, with 7; last what came with 10: `rested` and `woken`, which move as often as the marks. */
-#define SCALAR_COUNT 7
-static const char *const scalar_names[SCALAR_COUNT] = {
-    "node", "generation", "promised_epoch", "mark", "settled", "ceiling", "numbers"};
-#define SCALAR_BYTES (SCALAR_COUNT * 8)
-#define REST_BYTES (2 * 8)
-#define ENCODING_MAX_BYTES                                                                         \
-  (SCALAR_BYTES + 37 + 2 * 4 + 3 * 8 + QFS_NODES_MAX * 3 * 8 + 4 + QFS_VIEW_SETS_MAX * 8 + 2 * 8 + \
-   4 + QFS_VIEW_SETS_MAX * 4 + 8 + QFS_PARTIAL_STARTS_MAX * 4 * 8 + REST_BYTES)
+/* The numbers beside `node` and the view; each has a row of its name. */
+#define SCALAR(field)                                                                              \
+  { #field, offsetof(QfsNodeMeta, field) }
+static const struct {
+  const char *name;
+  gsize offset;
+} scalars[] = {SCALAR(generation), SCALAR(promised_epoch), SCALAR(mark),
+               SCALAR(settled),    SCALAR(ceiling),        SCALAR(numbers),
+               SCALAR(wiped),      SCALAR(rested),         SCALAR(woken)};
+#define SCALAR_OF(meta, i) G_STRUCT_MEMBER(guint64, meta, scalars[i].offset)
+#define SCALAR_BYTES (G_N_ELEMENTS(scalars) * 8)
 /* Of view_passed: no number has more than 20 digits. */
 #define PASSED_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
-static void scalars_of(const QfsNodeMeta *meta, guint64 out[SCALAR_COUNT]) {
-  out[0] = meta->node;
-  out[1] = meta->generation;
-  out[2] = meta->promised_epoch;
-  out[3] = meta->mark;
-  out[4] = meta->settled;
-  out[5] = meta->ceiling;
-  out[6] = meta->numbers;
-}
-
-/* Does the metadata say what an older schema version could not? */
-static gboolean has_later_facts(const QfsNodeMeta *meta) {
-  gboolean later = meta->wiped != 0 || meta->view.former_nodes != 0 ||
-                   meta->view.no_strays_up_to != 0 || meta->view.void_below != 0 ||
-                   meta->view.n_partial_starts != 0;
-
-  for (guint i = 0; i < meta->view.n_unsettled; i++)
-    later = later || meta->view.unsettled[i].replicas != meta->view.replicas;
-  return later;
-}
-
-static guint8 *encode_later_facts(guint8 *out, const QfsNodeMeta *meta) {
-  out = qfs_put_u64(out, meta->wiped);
-  out = qfs_put_u64(out, meta->view.no_strays_up_to);
-  out = qfs_put_u32(out, meta->view.former_nodes);
-  for (guint i = 0; i < meta->view.n_unsettled; i++)
-    out = qfs_put_u32(out, meta->view.unsettled[i].replicas);
-  if (meta->view.void_below != 0 || meta->view.n_partial_starts != 0)
-    out = qfs_put_u64(out, meta->view.void_below);
-  for (guint i = 0; i < meta->view.n_partial_starts; i++) {
-    const QfsPartialStart *passed = &meta->view.partial_starts[i];
-    out = qfs_put_u64(out, passed->below);
-    out = qfs_put_u64(out, passed->n_sets);
-    out = qfs_put_u64(out, passed->seen);
-    out = qfs_put_u64(out, passed->given_up);
+static guint8 *encode_view(guint8 *out, const QfsView *view) {
+  memcpy(out, view->store, strnlen(view->store, sizeof view->store)); /* zeros follow */
+  out = qfs_put_u32(out + sizeof view->store, view->nodes);
+  out = qfs_put_u32(out, view->replicas);
+  out = qfs_put_u32(out, view->former_nodes);
+  out = qfs_put_u64(out, view->epoch);
+  out = qfs_put_u64(out, view->in_sync);
+  out = qfs_put_u64(out, view->base);
+  out = qfs_put_u64(out, view->no_strays_up_to);
+  out = qfs_put_u64(out, view->void_below);
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    out = qfs_put_u64(out, view->left_mark[i]);
+    out = qfs_put_u64(out, view->generation[i]);
+  }
+  out = qfs_put_u32(out, view->n_unsettled);
+  for (guint i = 0; i < view->n_unsettled; i++) {
+    out = qfs_put_u64(out, view->unsettled[i].nodes);
+    out = qfs_put_u32(out, view->unsettled[i].replicas);
+  }
+  for (guint i = 0; i < view->n_partial_starts; i++) {
+    const QfsPartialStart *start = &view->partial_starts[i];
+    out = qfs_put_u64(out, start->below);
+    out = qfs_put_u64(out, start->n_sets);
+    out = qfs_put_u64(out, start->seen);
+    out = qfs_put_u64(out, start->given_up);
   }
   return out;
 }
 
+/* The scalars, the node, and the view if there is one. No field is longer than in memory. */
 static GBytes *encode(const QfsNodeMeta *meta) {
-  guint8 *bytes = g_malloc0(ENCODING_MAX_BYTES);
-  guint8 *out = bytes;
-  const QfsView *view = &meta->view;
-  guint64 scalars[SCALAR_COUNT];
-
-  scalars_of(meta, scalars);
-  for (guint i = 0; i < SCALAR_COUNT; i++)
-    out = qfs_put_u64(out, scalars[i]);
-  if (meta->has_view) {
-    memcpy(out, view->store, strnlen(view->store, sizeof view->store)); /* zeros follow */
-    out = qfs_put_u32(out + sizeof view->store, view->nodes);
-    out = qfs_put_u32(out, view->replicas);
-    out = qfs_put_u64(out, view->epoch);
-    out = qfs_put_u64(out, view->in_sync);
-    out = qfs_put_u64(out, view->base);
-    for (guint i = 0; i < QFS_NODES_MAX; i++) {
-      out = qfs_put_u64(out, view->left_mark[i]);
-      out = qfs_put_u64(out, view->generation[i]);
-    }
-    out = qfs_put_u32(out, view->n_unsettled);
-    for (guint i = 0; i < view->n_unsettled; i++)
-      out = qfs_put_u64(out, view->unsettled[i].nodes);
-  }
-  if (has_later_facts(meta))
-    out = encode_later_facts(out, meta);
-  out = qfs_put_u64(out, meta->rested);
-  out = qfs_put_u64(out, meta->woken);
-  g_assert(out <= bytes + ENCODING_MAX_BYTES);
+  guint8 *bytes = g_malloc0(sizeof *meta), *out = bytes;
+  for (guint i = 0; i < G_N_ELEMENTS(scalars); i++)
+    out = qfs_put_u64(out, SCALAR_OF(meta, i));
+  out = qfs_put_u32(out, meta->node);
+  if (meta->has_view)
+    out = encode_view(out, &meta->view);
   return g_bytes_new_take(bytes, (gsize)(out - bytes));
 }
 
 static guint64 digest_of(GBytes *encoding) {
-  gsize len;
-  const guint8 *data = g_bytes_get_data(encoding, &len);
-  const guint8 nothing[REST_BYTES] = {0};
-  return qfs_digest(
-      data, memcmp(data + len - REST_BYTES, nothing, REST_BYTES) == 0 ? len - REST_BYTES : len);
+  return qfs_digest(g_bytes_get_data(encoding, NULL), g_bytes_get_size(encoding));
 }
 
 static gboolean set_text(QfsConnection *connection, const char *name, const char *value,
@@ -218,24 +182,16 @@ static gboolean store_changes(QfsConnection *connection, const QfsNodeMeta *meta
   const guint8 *bytes = g_bytes_get_data(encoding, &len);
   const guint8 *old =
       connection->meta != NULL ? g_bytes_get_data(connection->meta, &old_len) : NULL;
-  guint64 scalars[SCALAR_COUNT];
 
-  scalars_of(meta, scalars);
-  for (guint i = 0; i < SCALAR_COUNT; i++)
+  for (guint i = 0; i < G_N_ELEMENTS(scalars); i++)
     if ((old == NULL || memcmp(old + i * 8, bytes + i * 8, 8) != 0) &&
-        !set_number(connection, scalar_names[i], scalars[i], error))
+        !set_number(connection, scalars[i].name, SCALAR_OF(meta, i), error))
       return FALSE;
-  const gsize rest = len - REST_BYTES;
-  if ((old == NULL || memcmp(old + old_len - REST_BYTES, bytes + rest, REST_BYTES) != 0) &&
-      !(set_number(connection, "rested", meta->rested, error) &&
-        set_number(connection, "woken", meta->woken, error)))
-    return FALSE;
-  gboolean is_same_view =
-      old != NULL && len == old_len &&
-      memcmp(old + SCALAR_BYTES, bytes + SCALAR_BYTES, rest - SCALAR_BYTES) == 0;
+  gboolean is_same_view = old != NULL && len == old_len &&
+                          memcmp(old + SCALAR_BYTES, bytes + SCALAR_BYTES, len - SCALAR_BYTES) == 0;
   if (!is_same_view && !((meta->has_view ? store_view(connection, &meta->view, error)
                                          : forget_view(connection, error)) &&
-                         set_number(connection, "wiped", meta->wiped, error)))
+                         set_number(connection, "node", meta->node, error)))
     return FALSE;
   return set_number(connection, "checksum", digest_of(encoding), error);
 }
@@ -277,20 +233,11 @@ static void take_row(QfsNodeMeta *meta, guint64 *checksum, sqlite3_stmt *row) {
   const char *name = (const char *)sqlite3_column_text(row, 0);
   guint64 number = qfs_column_u64(row, 1);
 
+  for (guint i = 0; i < G_N_ELEMENTS(scalars); i++)
+    if (g_strcmp0(name, scalars[i].name) == 0)
+      SCALAR_OF(meta, i) = number;
   if (g_strcmp0(name, "node") == 0)
     meta->node = (guint32)number;
-  else if (g_strcmp0(name, "generation") == 0)
-    meta->generation = number;
-  else if (g_strcmp0(name, "promised_epoch") == 0)
-    meta->promised_epoch = number;
-  else if (g_strcmp0(name, "mark") == 0)
-    meta->mark = number;
-  else if (g_strcmp0(name, "settled") == 0)
-    meta->settled = number;
-  else if (g_strcmp0(name, "ceiling") == 0)
-    meta->ceiling = number;
-  else if (g_strcmp0(name, "numbers") == 0)
-    meta->numbers = number;
   else if (g_strcmp0(name, "checksum") == 0)
     *checksum = number;
   else if (g_strcmp0(name, "view_nodes") == 0)
@@ -307,12 +254,6 @@ static void take_row(QfsNodeMeta *meta, guint64 *checksum, sqlite3_stmt *row) {
     meta->view.void_below = number;
   else if (g_strcmp0(name, "view_passed") == 0)
     take_passed(&meta->view, (const char *)sqlite3_column_text(row, 1));
-  else if (g_strcmp0(name, "wiped") == 0)
-    meta->wiped = number;
-  else if (g_strcmp0(name, "rested") == 0)
-    meta->rested = number;
-  else if (g_strcmp0(name, "woken") == 0)
-    meta->woken = number;
   else if (g_strcmp0(name, "view_store") == 0) {
     const char *text = (const char *)sqlite3_column_text(row, 1);
     meta->has_view = TRUE;
@@ -366,8 +307,6 @@ static gboolean load_view(QfsConnection *connection, QfsView *view, GError **err
     QfsViewSet *set = &view->unsettled[view->n_unsettled++];
     set->nodes = qfs_column_u64(sets, 1);
     set->replicas = (guint32)sqlite3_column_int(sets, 2);
-    if (set->replicas == 0) /* of schema version 2: the number never changed */
-      set->replicas = view->replicas;
   }
 }
 

@@ -8,8 +8,8 @@
  *   replica.lock            the writer's while it is open (lock_file.h)
  *   replica.damaged*        what was quarantined (quarantine.h)
  *
- * Opening as writer: take the lock; look at the schema before anything is changed; create or
- * migrate it in one transaction; move what an earlier run left in the log into the file. That last
+ * Opening as writer: take the lock; look at the schema before anything is changed; create
+ * it in one transaction; move what an earlier run left in the log into the file. That last
  * step also repairs a sync that failed: what was in the kernel's cache of the log is written again,
  * to the file, and synced.
  *
