@@ -10,7 +10,7 @@ fs_lib = static_library('fs',
   'ops/ops_attr.c', 'ops/ops_open.c', 'ops/ops_file.c', 'ops/ops_name.c', 'ops/ops_link.c', 'kernel/names.c', 'kernel/name_count.c', 'ops/ops_dir.c', 'ops/ops_control.c', 'ops/ops_rpc.c', 'ops/ops_keys.c', 'ops/ops_xattr.c',
   'kernel/atime.c', 'kernel/name_limit.c',
   'ops/ops_space.c', 'util/xattrs.c', 'util/acl.c', 'kernel/permits.c', 'ops/xattr_stored.c',
-  'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'mount/options.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',
+  'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'control/counters.c', 'mount/options.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',
   c_args: fuse_args, dependencies: [cluster_dep, fuse_dep, json_dep, math_dep], include_directories: root_inc)
 fs_dep = declare_dependency(link_with: fs_lib, include_directories: root_inc,
   dependencies: [cluster_dep, fuse_dep, json_dep, math_dep])

@@ -1,6 +1,7 @@
 /* control_metrics.c - .quorumfs/metrics: the status as Prometheus text, format version 0.0.4. */
 #include "fs/control/control_private.h"
 #include "fs/control/control_verdict.h"
+#include "fs/control/counters.h"
 #include "fs/version.h"
 
 static void header(GString *out, const char *name, const char *type, const char *help) {
@@ -18,17 +19,14 @@ static void single(GString *out, const char *name, const char *type, guint64 val
   sample(out, name, "", value);
 }
 
-static void requests(GString *out, const QfsEngineCounters *count) {
-  single(out, "puts_total", "counter", count->puts,
-         "Writes, creations and changes of attributes that were asked for.");
-  single(out, "gets_total", "counter", count->gets, "Gets that were asked for.");
-  single(out, "deletes_total", "counter", count->deletes, "Deletes that were asked for.");
-  single(out, "renames_total", "counter", count->renames, "Renames that were asked for.");
-  single(out, "acknowledged_total", "counter", count->acknowledged,
-         "Changes that a majority acknowledged.");
-  single(out, "timeouts_total", "counter", count->timed_out, "Changes whose outcome is unknown.");
-  single(out, "refused_total", "counter", count->refused,
-         "Changes that were refused for lack of a quorum, without effect.");
+static void counters(GString *out, const QfsEngineCounters *count) {
+  for (guint i = 0; i < control_n_counters; i++) {
+    const ControlCounter *counter = &control_counters[i];
+    if (counter->help != NULL)
+      header(out, counter->metric, "counter", counter->help);
+    if (counter->metric != NULL)
+      sample(out, counter->metric, counter->labels, control_counter_value(counter, count));
+  }
 }
 
 static const char *const opcodes[CONTROL_OPCODES] = {
@@ -105,41 +103,11 @@ static void by_type(GString *out, const char *name, const char *help, const guin
   }
 }
 
-static void work(GString *out, const QfsEngineCounters *count) {
+static void messages(GString *out, const QfsEngineCounters *count) {
   by_type(out, "messages_sent_total",
           "Requests that the coordinator sent to nodes, repeated ones too.", count->sent);
   by_type(out, "messages_received_total", "Answers of nodes that reached the coordinator.",
           count->received);
-  single(out, "hedged_reads_total", "counter", count->hedged,
-         "Reads that another node was asked as well, because one was late.");
-  header(
-      out, "repairs_total", "counter",
-      "Versions that a read wrote back to a majority, and unusable replicas that were wiped to be "
-      "copied anew.");
-  sample(out, "repairs_total", "{kind=\"write_back\"}", count->written_back);
-  sample(out, "repairs_total", "{kind=\"rebuild\"}", count->rebuilt);
-  header(out, "lost_values_total", "counter",
-         "Values that were removed because their data was only at nodes that were evicted.");
-  sample(out, "lost_values_total", "", count->lost_values);
-  single(out, "remade_directories_total", "counter", count->remade_directories,
-         "Directories that were lost, and made anew for what is in them.");
-  header(out, "bad_rows_total", "counter", "Rows that did not match their checksum.");
-  sample(out, "bad_rows_total", "{kind=\"record\"}", count->bad_records);
-  sample(out, "bad_rows_total", "{kind=\"chunk\"}", count->bad_chunks);
-  header(out, "mended_rows_total", "counter",
-         "Rows that were replaced by a good copy, or taken away because most holders have none.");
-  sample(out, "mended_rows_total", "{kind=\"record\"}", count->repaired_records);
-  sample(out, "mended_rows_total", "{kind=\"chunk\"}", count->repaired_chunks);
-  single(out, "lost_rows_total", "counter", count->lost_rows,
-         "Bad rows for which there was no good copy.");
-  single(out, "replicas_set_aside_total", "counter", count->quarantined,
-         "Replicas that could not be used and were kept under another name.");
-  single(out, "chunks_reclaimed_total", "counter", count->chunks_reclaimed,
-         "Chunk rows that no value had, which were discarded.");
-  header(out, "catchup_copied_total", "counter",
-         "What was copied to nodes that caught up or took over from others.");
-  sample(out, "catchup_copied_total", "{kind=\"record\"}", count->copied_records);
-  sample(out, "catchup_copied_total", "{kind=\"chunk\"}", count->copied_chunks);
 }
 
 /* ---- per node ---- */
@@ -275,11 +243,11 @@ char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
       "How often all replicas are to be compared, by the option scrub_period; 0: only by command.");
   single(out, "reclaim_runs_total", "counter", status->chunk_gc_runs,
          "Searches for chunks that no value has which looked at all chunks.");
-  requests(out, &status->count);
+  counters(out, &status->count);
   kernel(out, control->requests);
   answered(out, &control->operations);
   durations(out, &control->operations);
-  work(out, &status->count);
+  messages(out, &status->count);
   nodes(out, status);
   return g_string_free(out, FALSE);
 }

@@ -2,6 +2,7 @@
  * say. */
 #include "fs/control/control_private.h"
 #include "fs/control/control_verdict.h"
+#include "fs/control/counters.h"
 #include "fs/control/disks.h"
 #include "fs/util/build_id.h"
 #include "fs/util/log.h"
@@ -64,26 +65,15 @@ static char *size_text(guint64 bytes) {
 /* Only what happened, each on a line of its own; "none found" in a healthy store. `indent`: columns
  * before it. */
 static void append_damage_counts(GString *out, const QfsEngineCounters *count, int indent) {
-  const struct {
-    guint64 number;
-    const char *words;
-  } table[] = {
-      {count->bad_records, "bad records found"},
-      {count->bad_chunks, "bad chunks found"},
-      {count->repaired_records, "records mended"},
-      {count->repaired_chunks, "chunks mended"},
-      {count->quarantined, "replicas set aside"},
-      {count->rebuilt, "replicas rebuilt"},
-      {count->remade_directories, "lost directories made anew"},
-  };
   gboolean any = FALSE;
   g_string_append(out, SINCE);
-  for (gsize i = 0; i < G_N_ELEMENTS(table); i++) {
-    if (table[i].number == 0)
+  for (guint i = 0; i < control_n_counters; i++) {
+    const guint64 number = control_counter_value(&control_counters[i], count);
+    if (number == 0 || control_counters[i].damage == NULL)
       continue;
     g_string_append_printf(out, "%*s%" G_GUINT64_FORMAT " %s\n",
-                           any ? indent + (int)strlen(SINCE) : 0, "", table[i].number,
-                           table[i].words);
+                           any ? indent + (int)strlen(SINCE) : 0, "", number,
+                           control_counters[i].damage);
     any = TRUE;
   }
   if (!any)
@@ -477,21 +467,10 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   add_text(json, "gc_waits_for", status->tombstone_gc_waits_for);
   add_number(json, "gc_last_ms", (guint64)MAX(status->tombstone_gc_last_ms, 0));
   add_number(json, "gc_last_collected", status->tombstone_gc_last_removed);
-  add_number(json, "gc_collected", status->count.tombstones_collected);
   add_number(json, "gc_last_chunks", status->chunk_gc_last_removed);
-  add_number(json, "gc_chunks", status->count.chunks_reclaimed);
-  add_number(json, "puts", status->count.puts);
-  add_number(json, "gets", status->count.gets);
-  add_number(json, "deletes", status->count.deletes);
-  add_number(json, "renames", status->count.renames);
-  add_number(json, "acknowledged", status->count.acknowledged);
-  add_number(json, "timed_out", status->count.timed_out);
-  add_number(json, "refused", status->count.refused);
-  add_number(json, "lost_values", status->count.lost_values);
   add_number(json, "lost_files", status->lost_files);
   add_lost_names(json, status);
   add_number(json, "given_up_ms", (guint64)status->given_up_ms);
-  add_number(json, "remade_directories", status->count.remade_directories);
   add_flag(json, "scrub_running", status->scrub_running);
   add_flag(json, "scrub_wanted", status->scrub_wanted);
   add_text(json, "scrub_waits_for", status->scrub_waits_for);
@@ -503,12 +482,10 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   add_number(json, "scrub_last_bad", status->scrub_last_bad);
   add_number(json, "scrub_last_mended", status->scrub_last_repaired);
   add_number(json, "scrub_last_lost", status->scrub_last_lost);
-  add_number(json, "bad_records", status->count.bad_records);
-  add_number(json, "bad_chunks", status->count.bad_chunks);
-  add_number(json, "mended_records", status->count.repaired_records);
-  add_number(json, "mended_chunks", status->count.repaired_chunks);
-  add_number(json, "replicas_set_aside", status->count.quarantined);
-  add_number(json, "replicas_rebuilt", status->count.rebuilt);
+  for (guint i = 0; i < control_n_counters; i++)
+    if (control_counters[i].member != NULL)
+      add_number(json, control_counters[i].member,
+                 control_counter_value(&control_counters[i], &status->count));
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);
   for (guint i = 0; i < status->nodes; i++)

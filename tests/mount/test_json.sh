@@ -168,7 +168,7 @@ def names(value):
 told = json.load(open(sys.argv[1]))
 told.pop("operations")  # named by what they count
 page = open(sys.argv[2] + "/fs/doc/scripts.md").read().split("## What `status --json` tells")[1].split("\n## ")[0]
-program = open(sys.argv[2] + "/fs/control/control_status.c").read() + open(sys.argv[2] + "/fs/control/control_verdict.c").read()
+program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("control_status", "control_verdict", "counters"))
 known = set(re.findall(r"`([a-z_-]+)`", page))
 words = {"status", "top", "gc", "scrub", "repair"}  # commands
 print(sorted(names(told) - known), sorted(word for word in known - words if f'"{word}"' not in program))
