@@ -471,7 +471,10 @@ gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
   const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   const gboolean lacks_nodes =
       !qfs_view_allows(c, trusted) || qfs_set_size(trusted) < qfs_write_quorum(qfs_replicas(c));
-  return !lacks_nodes || qfs_peers_in(c, PEER_JOINING) == 0;
+  for (guint i = 1; lacks_nodes && i <= c->n_peers; i++)
+    if (c->peer[i].catchup != NULL)
+      return FALSE;
+  return TRUE;
 }
 
 gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {

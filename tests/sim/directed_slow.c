@@ -273,7 +273,29 @@ static void test_stuck_view(void) {
   hand_free(hand);
 }
 
+static void test_read_overtaken(void) {
+  /* A put overtakes a slow read, which finds a version that is not acknowledged. */
+  Hand *hand = hand_new(1, 1);
+  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
+  hand_settle(hand, NODES(1));
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "key", NULL, NULL);
+  QfsRequest *put = hand_put_request("key", "newer");
+  hand->read_us = HAND_SECOND / 20;
+  hand_submit(hand, get);
+  hand->read_us = 0;
+  hand_lose_replies(hand, 1, HAND_TYPE(APPLY));
+  hand_submit(hand, put);
+  hand_run(hand, HAND_SECOND / 10);
+  g_assert_true(hand_is_answered(get) && !hand_is_answered(put));
+  g_assert_cmpuint(get->record->attr.size, ==, strlen("old"));
+  hand_lose_replies(hand, 1, 0);
+  g_assert_cmpint(hand_wait(hand, put), ==, QFS_OK);
+  qfs_request_free(get);
+  hand_free(hand);
+}
+
 void directed_slow_add(void) {
+  g_test_add_func("/slow/read-that-a-put-overtakes", test_read_overtaken);
   g_test_add_func("/slow/each-disk-in-turn", test_each_in_turn);
   g_test_add_func("/slow/two-of-three-owners", test_two);
   g_test_add_func("/slow/unsettled-version", test_unsettled);
