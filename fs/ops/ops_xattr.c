@@ -31,6 +31,13 @@ static char *version_of(const QfsRecord *record) {
                          qfs_record_version_digest(record));
 }
 
+/* Of values only: a directory keeps a timestamp in this field (record.h). */
+static char *digest_of(const QfsRecord *record) {
+  if (record->kind != QFS_KIND_VALUE)
+    return NULL;
+  return g_strdup_printf("%016" G_GINT64_MODIFIER "x", record->digest);
+}
+
 static char *birthtime_of(const QfsRecord *record) {
   const gint64 second = G_GINT64_CONSTANT(1000000000);
   gint64 seconds = record->attr.btime_ns / second, rest = record->attr.btime_ns % second;
@@ -78,10 +85,8 @@ static char *replicas_of(QfsFs *fs, const char *key) {
 }
 
 static const Virtual table[] = {
-    {"timestamp", timestamp_of, NULL},
-    {"version", version_of, NULL},
-    {"birthtime", birthtime_of, NULL},
-    {"replicas", NULL, replicas_of},
+    {"timestamp", timestamp_of, NULL}, {"version", version_of, NULL},   {"digest", digest_of, NULL},
+    {"birthtime", birthtime_of, NULL}, {"replicas", NULL, replicas_of},
 };
 
 static const Virtual *find(const char *name) {

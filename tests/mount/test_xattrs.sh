@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: virtual xattrs tell a version's timestamp, name, birth and replicas; put --if-timestamp is conditional on the first, so
+# Goal: virtual xattrs tell a version's timestamp, name, digest, birth and replicas; put --if-timestamp is conditional on the first, so
 # that of writers who race only one wins.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
@@ -27,6 +27,17 @@ v2=$(get version "$mnt/born")
 is "$(get birthtime "$mnt/born")" "$birth" "the birth stays"
 mkdir "$mnt/dir"
 is "$(get timestamp "$mnt/dir")" "$(get version "$mnt/dir" | cut -d- -f1)" "of a directory"
+abc=78af5f94892f3950 # XXH3 of "abc"
+printf abc >"$mnt/digested"
+is "$(get digest "$mnt/digested")" $abc "digest: of one write, the XXH3 of the bytes"
+chmod 600 "$mnt/digested"
+mv "$mnt/digested" "$mnt/dir/moved"
+ln "$mnt/dir/moved" "$mnt/dir/linked"
+is "$(get digest "$mnt/dir/linked")" $abc "it stays over chmod, rename and link"
+printf d >>"$mnt/dir/moved"
+digest=$(get digest "$mnt/dir/linked")
+[[ $digest =~ ^[0-9a-f]{16}$ && $digest != "$abc" ]] && ok "an append changes it" || not_ok "an append changes it" "$digest"
+fails_with 1 "No such attribute" "a directory has no digest" get digest "$mnt/dir"
 node=$(get replicas "$k" | cut -d= -f1)
 set_state "$node" down
 has " $(get replicas "$k") " " $node=down " "a node that is down"
@@ -37,7 +48,7 @@ set_state "$node" up
 within 60 is_up "$node"
 
 is "$(getfattr -m - -d --absolute-names "$k")" "" "they are never listed"
-for name in timestamp version birthtime replicas if-timestamp; do
+for name in timestamp version digest birthtime replicas if-timestamp; do
   fails_with 1 "Operation not permitted" "$name cannot be set" setfattr -n "user.quorumfs.$name" -v 5 "$k"
 done
 fails_with 1 "Operation not permitted" "nor removed" setfattr -x user.quorumfs.timestamp "$k"
