@@ -23,7 +23,8 @@
  * A rule promises:
  *  T6. It changes nothing but the transaction.
  *  T7. It asks in one order, so that locks cannot deadlock: names, the files that those lead to,
- *      the directory that it enters, the directory that is to be empty, ancestors.
+ *      the directory that it enters, the directory that is to be empty, ancestors. Questions with
+ *      QFS_HOLD_NOTHING may come at any time.
  *  T8. A record that it writes wins over the version that it read (record.h R2).
  *
  * What needs no rule, an engine serves as it is asked (engine.h): a range of keys, the chunks of a
@@ -53,7 +54,7 @@ typedef enum {
 } QfsHold;
 
 /* The questions of a rule. FALSE: not now. Records are borrowed until the rule returns. A GET asks
- * `get` and `numbered` only, and nothing else asks `numbered`. */
+ * `get`, of one key at a time, and `numbered` only, and nothing else asks `numbered`. */
 typedef struct {
   /* The newest versions of `n` keys, one or two; a tombstone is one. NULL: the key has none. */
   gboolean (*get)(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out);

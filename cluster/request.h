@@ -101,7 +101,8 @@ enum {
   /* ZERO, or `data` in place: only as far as the value goes. If that leaves no byte of `data`,
    * nothing changes. */
   QFS_WRITE_KEEP_SIZE = 1 << 12,
-  /* ... it is `offset` + `length` bytes long at least, and no byte changes */
+  /* Of a value that exists, without `data`: it becomes `offset` + `length` bytes long at least, and
+   * no byte changes */
   QFS_WRITE_GROW = 1 << 13,
   /* the user was told that it is done: it takes space that is kept for such on full disks */
   QFS_WRITE_PROMISED = 1 << 15,

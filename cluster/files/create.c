@@ -30,13 +30,13 @@ QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
   return record;
 }
 
-static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
+static gboolean read_free_name(QfsTxn *txn, QfsName *name, guint64 *out_floor) {
   if (!qfs_name_read(txn, name))
     return FALSE;
   if (qfs_name_dangles(name))
     return qfs_txn_refuse(txn, QFS_IO);
   if (!qfs_record_exists(name->file))
-    return qfs_require_parent(txn, name->key, NULL);
+    return qfs_require_parent(txn, name->key, out_floor);
   qfs_txn_answer(txn, name->file, NULL);
   return qfs_txn_refuse(txn, QFS_EXISTS);
 }
@@ -52,10 +52,12 @@ static gboolean require_orphans(QfsTxn *txn) {
 void qfs_rule_create(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   QfsName name;
-  if (!read_free_name(txn, &name) ||
+  guint64 floor;
+  if (!read_free_name(txn, &name, &floor) ||
       ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
     return;
-  /* F4. A directory takes the number and the floor of the last one of its name. */
+  /* F4. A directory takes the number and the floor of the last one of its name, and its parent's
+   *     floor. */
   const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
   guint64 timestamp, number = 0;
   if (last != NULL && request->number == 0 && !BROKEN(directory_number_forgotten))
@@ -64,8 +66,8 @@ void qfs_rule_create(QfsTxn *txn) {
       !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))
     return;
   QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
-  if (last != NULL)
-    record->digest = last->digest;
+  if (request->kind == QFS_KIND_DIRECTORY)
+    record->digest = MAX(qfs_floor_after(last), BROKEN(floor_not_inherited) ? 0 : floor);
   if (request->data != NULL) {
     qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
     record->attr.size = g_bytes_get_size(request->data);

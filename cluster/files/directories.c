@@ -16,6 +16,13 @@ gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor) {
   return TRUE;
 }
 
+/* Without the number of a directory nobody finds what was deleted in it. */
+guint64 qfs_floor_after(const QfsRecord *tombstone) {
+  if (tombstone == NULL)
+    return 0;
+  return tombstone->number != 0 ? tombstone->digest : tombstone->timestamp;
+}
+
 gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {
   gboolean is_empty;
   if (!txn->ops->is_empty(txn, directory->number, &is_empty))

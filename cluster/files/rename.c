@@ -45,18 +45,12 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
   return qfs_require_no_loop(txn, from->entry, to->key);
 }
 
-/* Is it a directory, or the tombstone of one? */
-static gboolean was_directory(const QfsRecord *record) {
-  return qfs_is_directory(record) || (record != NULL && !qfs_record_exists(record) &&
-                                      (record->number != 0 || record->digest != 0));
-}
-
 /* Writes the entry of `from` at `to`. Returns the next version of its file, borrowed. */
 static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to,
                              guint64 timestamp) {
   QfsRecord *moved =
       qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
-  if (qfs_is_directory(moved) && was_directory(to->entry) && !BROKEN(replaced_directory_forgotten))
+  if (qfs_is_directory(moved) && to->entry != NULL && !BROKEN(replaced_directory_forgotten))
     moved->digest = timestamp; /* F4 */
   if (!qfs_key_is_nameless(to->key))
     qfs_tell(txn, QFS_CHANGE_RENAME, moved, from->key);
@@ -74,8 +68,6 @@ static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 t
     return;
   }
   QfsRecord *tombstone = qfs_txn_put(txn, from->entry, qfs_tombstone(txn, from->key, timestamp));
-  if (qfs_is_directory(from->entry))
-    tombstone->digest = timestamp; /* F4 */
   if (qfs_key_is_nameless(txn->request->key2))
     qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }

@@ -50,6 +50,8 @@ static inline gboolean qfs_is_directory(const QfsRecord *record) {
 /* F1. The directory of `key` has to exist: QFS_NOT_FOUND. *out_floor (may be NULL) is the timestamp
  * up to which everything in it counts as deleted; 0: nothing does. */
 gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor);
+/* F4. The floor that a tombstone (or NULL) leaves to the next directory of its name. */
+guint64 qfs_floor_after(const QfsRecord *tombstone);
 /* F1. QFS_NOT_EMPTY. */
 gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory);
 /* F1. `moved` must not get below itself at `key`: QFS_INVALID. */

@@ -59,6 +59,12 @@ static gboolean keeps_size(const QfsRequest *request) {
   return request->data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) && !BROKEN(size_not_kept);
 }
 
+static guint64 offset_of(const QfsRequest *request, const QfsRecord *base) {
+  if (!(request->flags & QFS_WRITE_APPEND))
+    return request->offset;
+  return qfs_record_exists(base) && !(request->flags & QFS_WRITE_REPLACE) ? base->attr.size : 0;
+}
+
 static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
   static const guint not_in_place = QFS_WRITE_REPLACE | QFS_WRITE_APPEND | QFS_WRITE_CREATE |
                                     QFS_WRITE_STAGED | QFS_WRITE_TIMESTAMP;
@@ -71,8 +77,9 @@ static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
   const guint64 len = request->data != NULL ? g_bytes_get_size(request->data)
                       : in_place            ? request->length
                                             : 0;
-  if (request->offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - request->offset ||
-      ((flags & QFS_WRITE_ZERO) && !qfs_plan_may_cut(base, request->offset, request->offset + len)))
+  const guint64 offset = offset_of(request, base);
+  if (offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - offset ||
+      ((flags & QFS_WRITE_ZERO) && !qfs_plan_may_cut(base, offset, offset + len)))
     return qfs_txn_refuse(txn, QFS_TOO_BIG);
   return TRUE;
 }
@@ -146,7 +153,8 @@ static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
           flags & QFS_WRITE_ZERO
               ? qfs_plan_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
               : qfs_plan_truncate(base, MAX(offset + length, base->attr.size)));
-  const guint64 chain[] = {base->digest, offset, length, flags & QFS_WRITE_ZERO};
+  const guint64 chain[] = {base->digest, offset, length,
+                           flags & (QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE)};
   record->digest = qfs_digest(chain, sizeof chain);
 }
 
@@ -158,8 +166,7 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     len = MIN(len, base->attr.size - request->offset);
   g_autoptr(GBytes) data =
       len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
-  if (request->flags & QFS_WRITE_APPEND)
-    txn->offset = replace ? 0 : base->attr.size;
+  txn->offset = offset_of(request, base);
   lay_out(txn, record, base, qfs_plan_write(base, replace, txn->offset, data));
   const guint64 digest = qfs_digest(g_bytes_get_data(data, NULL), len);
   const guint64 chain[] = {replace ? 0 : base->digest, txn->offset, digest};

@@ -12,8 +12,7 @@
 
 typedef struct {
   const char *name; /* behind the prefix */
-  /* Of the current version `record`; newly allocated, NULL: the file has none. Or NULL: it can't be
-   * read. */
+  /* One of the two is set. Results are newly allocated; NULL: the file has no such attribute. */
   char *(*of_record)(const QfsRecord *record);
   /* Of the key, without its record; blocks on replicas. Or NULL. */
   char *(*of_key)(QfsFs *fs, const char *key);

@@ -21,7 +21,7 @@
  * Chunks wait there, too: their bytes are in blocks from the start (chunk_file.h), and the log has
  * only where.
  *
- * A reader sees what is in the write buffer by record_get, record_list, directory, chunk_get,
+ * A reader sees what is in the write buffer by record_get, record_list, numbered, chunk_get,
  * chunk_list, intent_get and intent_list; its scans (record_scan, tombstone_scan, record_walk,
  * object_records, chunk_scan, chunk_walk) see the tables, as somebody with the sqlite3 shell does.
  * Here is where qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader are. Threading:

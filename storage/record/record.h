@@ -3,7 +3,7 @@
  * Owns: the in-memory form of a record, its canonical encoding, the total order of versions, its
  * checksum, and how a key splits into directory and name. Leaves to others: where records live
  * (replica.h), which nodes hold them (cluster/replicas/protocol/placement.h), what a file operation
- * means (cluster/value_layout.h).
+ * means (cluster/files/).
  *
  * Invariants
  *  R1. A QfsRecord never changes once it was published (qfs_record_ref'd by anyone else): every
@@ -171,8 +171,8 @@ gboolean qfs_record_owns(const QfsRecord *record, guint64 number);
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 
 /* Canonical encoding used by the tie rule and by checksums: fixed-width big-endian fields in the
- * order kind, number of names, attributes, digest, xattrs, object, tail_offset, spans, tail.
- * Timestamp, seq and key are not in it. */
+ * order kind, number of names, the file's number, attributes, digest, xattrs, object, tail_offset,
+ * spans, tail. Timestamp, seq and key are not in it. */
 GBytes *qfs_record_canonical(const QfsRecord *record);
 
 /* XXH3 over key, timestamp, seq and canonical encoding: what the replica stores and verifies. */

@@ -67,6 +67,16 @@ is "$("$QUORUMFS" put "$mnt/zero" y --timestamp 1)" applied "is below 1"
 is "$("$QUORUMFS" put "$mnt/sign" a --timestamp 9223372036854775808)" applied "timestamps are unsigned"
 is "$("$QUORUMFS" put "$mnt/sign" b --timestamp 1)" "superseded by 9223372036854775808" "in their order too"
 
+# Whatever became of its directory, a deleted key stays so.
+n=0
+for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 'rm -r d; ln -s x d; mv d e' 'mkdir e; mv -T e d/s'; do
+  dir=$mnt/between$((n += 1))
+  "$QUORUMFS" put -q "$dir/d/s/k" x --timestamp 10 && "$QUORUMFS" delete -q "$dir/d/s/k" --timestamp 100
+  (cd "$dir" && eval "$between")
+  has "$("$QUORUMFS" put "$dir/d/s/k" y --timestamp 50)" superseded "an older put after: $between"
+  is "$("$QUORUMFS" put "$dir/d/s/k" z)" applied "and one of now"
+done
+
 is "$("$QUORUMFS" put "$mnt/p/q/r" deep)" applied "put makes missing parents"
 is "$(cat "$mnt/p/q/r")" deep "which ls and cat see at once"
 ls "$mnt/n1" >/dev/null 2>&1

@@ -166,6 +166,8 @@ static void test_moved_away(void) {
   g_assert_cmpint(hand_rmdir(hand, "a"), ==, QFS_OK);
   g_assert_cmpuint(make_any(hand, "a"), ==, later);
   g_assert_false(takes(hand, later, 150));
+  g_autofree char *below = qfs_key_in(later, "below");
+  g_assert_false(takes(hand, make_any(hand, below), 150));
   hand_free(hand);
 }
 

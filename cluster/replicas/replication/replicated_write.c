@@ -2,8 +2,8 @@
  *
  * A write is sent to the holders and to those who will hold the key: joining nodes, and the
  * target's holders of a move. Enough acknowledgements of the holders under a durable view make a
- * quorum (C1); when all holders and those have it, it is complete and forgotten. It is never given
- * up while it may have been applied anywhere (C4).
+ * quorum (C1); when all holders and those have it, it is complete and kept until it is settled. It
+ * is never given up while it may have been applied anywhere (C4).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"

@@ -28,15 +28,17 @@ struct QfsReplicatedWrite {
   gboolean recovery;
   guint round; /* of split writes: answers of an earlier round are for other parts */
   gsize bytes;
-  QfsWriteDone on_quorum;   /* once; NULL after it was called */
-  QfsWriteDone on_complete; /* once, when every holder has it; the write is freed afterwards */
+  QfsWriteDone on_quorum; /* once; NULL after it was called */
+  /* once, when every holder has it; the write is kept until it is settled */
+  QfsWriteDone on_complete;
   /* no space anywhere, nothing applied; the write is freed afterwards; or NULL */
   QfsWriteDone on_refused;
   gpointer data;
   GList link; /* in c->writes.under_way, by seq */
 };
 
-/* Numbers and sends a write; hashes are copied. Must be called only while writes are possible. */
+/* Sends a write under the number that qfs_next_seq gave last; hashes are copied. Must be called
+ * only while writes are possible. */
 QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
                                     guint n_hashes, gboolean split, gpointer data,
                                     QfsWriteDone on_quorum, QfsWriteDone on_complete,
@@ -78,7 +80,7 @@ gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id);
 
 /* ---- records to be copied to a node that lacks what must come first: deferred_copies.c ---- */
 
-/* TRUE: not yet, and it was added to `held`. */
+/* TRUE: not yet, and it was added to `deferred`. */
 gboolean qfs_deferred_add(QfsCoordinator *c, GPtrArray *deferred, guint node, QfsRecord *record);
 /* Takes those out that need not wait any more; NULL: none. Then the view is evaluated again when
  * that may have changed. */

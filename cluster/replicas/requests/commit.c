@@ -25,7 +25,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   for (guint i = 0; i < t->txn.n_writes; i++) {
     QfsKey *key = qfs_transaction_key(t, i);
     QfsRecord *record = t->txn.writes[i].record;
-    g_assert(qfs_record_compare(record, key->newest) > 0); /* C2 */
+    g_assert(qfs_record_compare(record, key->newest) > 0); /* coordinator.h C2 */
     record->seq = seq;
     qfs_record_unref(key->newest);
     key->newest = qfs_record_ref(record);
@@ -64,7 +64,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
 
 /* ---- one record ---- */
 
-/* Does it replace a longer value, or an empty one, and bring no attributes either? */
+/* Is the new value empty or shorter than the old one, with no more attributes? */
 static gboolean frees_space(const QfsTxnWrite *write) {
   const QfsRecord *base = write->base, *record = write->record;
   return qfs_record_exists(base) &&
@@ -91,7 +91,7 @@ static void record_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpoin
 static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsTransaction *t = ((QfsOp *)data)->extra;
   qfs_chunks_close(t);
-  qfs_object_unstage(c, t->txn.record->object);
+  qfs_object_unstage(c, t->txn.writes[0].record->object);
   qfs_op_unref(c, t->op);
 }
 

@@ -86,7 +86,7 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
                                  gpointer user_data, char **out_reason);
 
 /* Questions. */
-guint64 qfs_env_thread_validity(QfsEnvThread *self);                    /* QfsEngineOps.stand */
+guint64 qfs_env_thread_validity(QfsEnvThread *self);                    /* QfsEngineOps.validity */
 guint64 qfs_env_thread_number(QfsEnvThread *self);                      /* QfsEngineOps.number */
 QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key); /* QfsEngineOps.holders */
 void qfs_env_thread_status(QfsEnvThread *self, QfsEngineStatus *out);
