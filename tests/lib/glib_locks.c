@@ -60,25 +60,80 @@ gpointer(g_async_queue_pop)(GAsyncQueue *queue) {
   return data;
 }
 
-/* Who gives back the last reference comes after all who gave back theirs. */
+/* Who gives back the last reference comes after all who gave back theirs. GLib frees within its
+ * call, so the order is told before that, and no other thread may count the object down in between.
+ * ThreadSanitizer sees nothing of the turns: they would order threads that share no object. */
+#define UNSEEN __attribute__((no_sanitize_thread, noinline))
+
+typedef struct Turn {
+  void *object;
+  struct Turn *next;
+} Turn;
+
+static Turn *turns;
+static gboolean turns_are_locked;
+
+UNSEEN static void lock_turns(void) {
+  while (__atomic_exchange_n(&turns_are_locked, TRUE, __ATOMIC_ACQUIRE))
+    g_thread_yield();
+}
+
+UNSEEN static gboolean take_turn(Turn *turn) {
+  lock_turns();
+  const Turn *other = turns;
+  while (other != NULL && other->object != turn->object)
+    other = other->next;
+  if (other == NULL) {
+    turn->next = turns;
+    turns = turn;
+  }
+  __atomic_store_n(&turns_are_locked, FALSE, __ATOMIC_RELEASE);
+  return other == NULL;
+}
+
+UNSEEN static void end_turn(const Turn *turn) {
+  lock_turns();
+  Turn **link = &turns;
+  while (*link != turn)
+    link = &(*link)->next;
+  *link = turn->next;
+  __atomic_store_n(&turns_are_locked, FALSE, __ATOMIC_RELEASE);
+}
+
 #define UNREFS(name, type)                                                                         \
   void(name)(type * object) {                                                                      \
-    if (object != NULL) {                                                                          \
-      __tsan_release(object);                                                                      \
-      __tsan_acquire(object);                                                                      \
-    }                                                                                              \
-    REAL(name)(object);                                                                            \
+    __typeof__(&(name)) real = REAL(name);                                                         \
+    Turn turn = {object, NULL};                                                                    \
+    if (object == NULL)                                                                            \
+      return;                                                                                      \
+    while (!take_turn(&turn))                                                                      \
+      g_thread_yield();                                                                            \
+    __tsan_release(object);                                                                        \
+    __tsan_acquire(object);                                                                        \
+    real(object);                                                                                  \
+    end_turn(&turn);                                                                               \
   }
 
+UNREFS(g_ref_string_release, char)
 UNREFS(g_bytes_unref, GBytes)
 UNREFS(g_ptr_array_unref, GPtrArray)
 UNREFS(g_array_unref, GArray)
 UNREFS(g_hash_table_unref, GHashTable)
 
+/* GLib's own slice gives its reference back unseen. */
+GBytes *(g_bytes_new_from_bytes)(GBytes *bytes, gsize offset, gsize length) {
+  if (offset == 0 && length == g_bytes_get_size(bytes))
+    return g_bytes_ref(bytes);
+  return g_bytes_new_with_free_func((const char *)g_bytes_get_data(bytes, NULL) + offset, length,
+                                    (GDestroyNotify)g_bytes_unref, g_bytes_ref(bytes));
+}
+
 gboolean(g_atomic_ref_count_dec)(gatomicrefcount *count) {
   __tsan_release((void *)count);
-  __tsan_acquire((void *)count);
-  return REAL(g_atomic_ref_count_dec)(count);
+  const gboolean is_last = REAL(g_atomic_ref_count_dec)(count);
+  if (is_last)
+    __tsan_acquire((void *)count);
+  return is_last;
 }
 
 /* Who finds the value there reads it atomically; its partner is in GLib, and is done once more
