@@ -120,7 +120,7 @@ within 60 is_healthy
 incident "9. A node's directory is gone" "replicas rebuilt"
 over "directory gone"
 
-eval "$(grep -m 1 '^tar .* -cf ' $page)"
+eval "$(grep -m 1 -A 2 '^mountpoint -q ' $page)"
 rm ~/kv/colour
 play_section $page "10. The wrong file was removed"
 over "the wrong file"
