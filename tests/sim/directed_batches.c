@@ -208,6 +208,46 @@ static void test_intent_again(void) {
   hand_free(hand);
 }
 
+static gboolean no_intent_at_3(Hand *hand, gconstpointer unused) {
+  return hand_intents(hand, 3) == 0;
+}
+
+static gboolean was_asked_for_intents_1(Hand *hand, gconstpointer before) {
+  return hand->sent[1][QFS_MESSAGE_INTENTS] > GPOINTER_TO_UINT(before);
+}
+
+static void test_removal_missed(void) {
+  /* Nothing is settled, as above. Node 1 misses the removal of the intent, and crashes. When it
+   * returns, the commit is under way again, to node 5 that stood in for it. */
+  Hand *hand = hand_new(5, 3);
+  g_autofree char *waits = hand_key(hand, "waits", ONLY(2) | ONLY(3) | ONLY(5));
+  g_autofree char *from = hand_key_with_next(hand, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
+  g_autofree char *to = hand_key(hand, "to", ONLY(3) | ONLY(4) | ONLY(5));
+  g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(5));
+  hand->full = ONLY(2);
+  g_assert_cmpint(hand_put(hand, waits, "value"), ==, QFS_OK);
+  g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
+  hand_run_until(hand, lost_name_at_1, from);
+  hand_lose(hand, 1, HAND_TYPE(COMMIT));
+  hand_run_until(hand, no_intent_at_3, NULL);
+  g_assert_cmpuint(hand_intents(hand, 1), ==, 1);
+  hand_run(hand, 1000);
+  hand_lose(hand, 5, HAND_TYPE(COMMIT));
+  const guint before = hand->sent[1][QFS_MESSAGE_INTENTS];
+  hand_take_away(hand, 1);
+  hand_lose(hand, 1, 0);
+  hand->away = 0;
+  hand_run_until(hand, was_asked_for_intents_1, GUINT_TO_POINTER(before));
+  hand_run(hand, 10000);
+  hand_lose(hand, 5, 0);
+  hand->full = 0;
+  hand_settle(hand, qfs_set_all(5));
+  hand_run(hand, HAND_SECOND);
+  g_assert_true(no_intents(hand, NULL));
+  hand_free(hand);
+}
+
 /* ---- who lacks the chunks ---- */
 
 static gboolean scanned(Hand *hand, gconstpointer from) {
@@ -445,6 +485,7 @@ void directed_batches_add(void) {
   g_test_add_func("/batches/many-names-of-a-file-make-no-link-dear", test_many_names);
   g_test_add_func("/batches/late-copy-of-an-intent", test_late_intent);
   g_test_add_func("/batches/intent-is-not-told-again", test_intent_again);
+  g_test_add_func("/batches/a-missed-removal-is-made-up-for", test_removal_missed);
   g_test_add_func("/batches/a-part-waits-for-the-intent", test_commit);
   g_test_add_func("/batches/a-write-after-it-waits-for-the-intent", test_write_after);
   g_test_add_func("/batches/refused-beside-a-write-on-its-way", test_refused_batch);

@@ -506,11 +506,16 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
-/* Of this life, and not over: it goes when that is over, and until then it counts here, too. */
+/* An intent counts as long as its removal is still to be sent to all nodes. A commit that is sent
+ * again, to a new holder, may be under way after that. */
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
-    if (((const QfsReplicatedWrite *)link->data)->message->id == intent)
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    const QfsReplicatedWrite *write = link->data;
+    if (write->message->id == intent &&
+        (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent) ||
+         BROKEN(commit_sent_again_keeps_intent)))
       return TRUE;
+  }
   for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
     if (((const QfsReplicatedWrite *)link->data)->seq == intent)
       return TRUE;

@@ -182,6 +182,13 @@ gboolean qfs_garbage_has_intents(const QfsCoordinator *c) {
   return FALSE;
 }
 
+gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
+  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
+    if (((const Garbage *)link->data)->intent == id)
+      return TRUE;
+  return FALSE;
+}
+
 /* Who was lost meanwhile is asked for its intents when it returns. A node that refused keeps its
  * intent, and a later start would roll it forward, though its keys may be deleted and forgotten by
  * then: it is asked again. */
