@@ -172,16 +172,25 @@ kill_daemon() {
   wait "$daemon" 2>/dev/null
 }
 
-clean_up() {
+# Prints those of $work/pids that are still processes of this test. The number of one that has ended is soon a stranger's.
+export STARTED_BY_TEST=$work
+own_processes() {
   local pid
+  while read -r pid; do
+    [ -e "/proc/$pid" ] || continue
+    if grep -qsx "PPid:.$$" "/proc/$pid/status" || grep -qsaF "$work" "/proc/$pid/environ" "/proc/$pid/cmdline"; then
+      echo "$pid"
+    fi
+  done <"$work/pids"
+}
+
+clean_up() {
+  local pid own
   [ -z "${watchdog-}" ] || kill "$watchdog" 2>/dev/null
   if [ -e "$work/pids" ]; then
-    while read -r pid; do
-      if alive "$pid"; then kill -TERM "$pid" 2>/dev/null; fi
-    done <"$work/pids"
-    while read -r pid; do
-      within 30 dead "$pid" || kill -KILL "$pid" 2>/dev/null
-    done <"$work/pids"
+    own=$(own_processes)
+    for pid in $own; do kill -TERM "$pid" 2>/dev/null; done
+    for pid in $own; do within 30 dead "$pid" || kill -KILL "$pid" 2>/dev/null; done
   fi
   while read -r mounted; do
     umount -l "$mounted" 2>/dev/null || fusermount3 -u -z "$mounted" 2>/dev/null
@@ -223,9 +232,7 @@ watch_for_hangs() {
   trap 'kill "$sleeper" 2>/dev/null; exit 0' TERM
   wait "$sleeper"
   echo "# the test hangs: killing its daemons"
-  while read -r pid; do
-    if alive "$pid"; then kill -KILL "$pid" 2>/dev/null; fi
-  done <"$work/pids"
+  for pid in $(own_processes); do kill -KILL "$pid" 2>/dev/null; done
   kill -TERM "$$"
 }
 
