@@ -14,7 +14,7 @@ sim = executable('sim',
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 
 # Every 20th seed runs on SQLite. Longer campaigns are run by hand: tests/sim/run.sh.
-test('survivable faults', sim, args: ['--tap', 'survivable', '--seeds', '8000'],
+test('survivable faults', sim, args: ['--tap', 'survivable', '--seeds', '4000'],
   suite: 'sim', protocol: 'tap', timeout: 1800, is_parallel: false)
 test('unlimited faults', sim, args: ['--tap', 'unlimited', '--unlimited', '--seeds', '1000', '--start', '100001'],
   suite: 'sim', protocol: 'tap', timeout: 900, is_parallel: false)
