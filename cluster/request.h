@@ -127,6 +127,9 @@ enum {
   QFS_REMOVE_PLACE = 1 << 6,
 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
+/* Tombstones are among the entries, in the order of names, and count towards `limit`. The directory
+ * need not exist: `key` may be the number that a tombstone keeps. */
+enum { QFS_LIST_TOMBSTONES = 1 << 0 };
 enum {
   /* of a directory that was lost: QFS_NOT_FOUND if nothing is in it */
   QFS_CREATE_NOT_EMPTY = 1 << 0,

@@ -148,7 +148,7 @@ static const QfsRecord *find_numbered(const KvTable *table, guint64 number) {
 }
 
 /* The next entry of the directory that `key` is in; NULL: there is none. */
-static const QfsRecord *find_after(const KvTable *table, const char *key) {
+static const QfsRecord *find_after(const KvTable *table, const char *key, guint list_flags) {
   const char *name;
   gsize dir_len, its_dir_len;
   qfs_key_split(key, &dir_len, &name);
@@ -158,7 +158,7 @@ static const QfsRecord *find_after(const KvTable *table, const char *key) {
     qfs_key_split(record->key, &its_dir_len, &name);
     if (its_dir_len != dir_len || memcmp(record->key, key, dir_len) != 0)
       break;
-    if (qfs_record_exists(record))
+    if (qfs_record_exists(record) || (list_flags & QFS_LIST_TOMBSTONES))
       return record;
   }
   return NULL;
@@ -166,10 +166,10 @@ static const QfsRecord *find_after(const KvTable *table, const char *key) {
 
 static QfsStatus list(const KvTable *table, QfsRequest *request) {
   g_autofree char *start = qfs_key_join(request->key, request->after != NULL ? request->after : "");
-  const QfsRecord *next = find_after(table, start);
+  const QfsRecord *next = find_after(table, start, request->flags);
   request->entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   for (; next != NULL && request->entries->len < request->limit;
-       next = find_after(table, next->key)) {
+       next = find_after(table, next->key, request->flags)) {
     QfsRecord *entry = qfs_record_copy(next);
     if (entry->kind == QFS_KIND_VALUE) {
       g_bytes_unref(entry->tail);
@@ -225,7 +225,7 @@ static const QfsRecord *look(const KvTable *table, const Read *read) {
   if (read->question == KEY)
     return g_tree_lookup(table->records, read->key);
   if (read->question == FIRST_ENTRY)
-    return find_after(table, read->key);
+    return find_after(table, read->key, 0);
   const QfsRecord *record = find_numbered(table, read->number);
   return read->question == DIRECTORY && record != NULL && record->kind != QFS_KIND_DIRECTORY
              ? NULL

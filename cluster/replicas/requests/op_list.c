@@ -25,7 +25,8 @@ typedef struct {
   guint64 base_epoch; /* `left` was reckoned by the base of this view */
   QfsStatus status;
   gboolean repairing; /* a bad row was met */
-  gboolean whole;     /* with data and tombstones */
+  gboolean whole;     /* with data */
+  gboolean with_tombstones;
   gboolean more;
   /* of a file that is looked for: too few nodes answer to say that there is none */
   gboolean partial;
@@ -153,7 +154,7 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
     if (record != NULL && entries->len == page->limit)
       return TRUE;
     /* tombstones count as places, not as entries */
-    if (record != NULL && (page->whole || qfs_record_exists(record)))
+    if (record != NULL && (page->with_tombstones || qfs_record_exists(record)))
       g_ptr_array_add(entries, qfs_record_ref(record));
   }
   return FALSE;
@@ -268,8 +269,10 @@ static guint first_reach(const QfsCoordinator *c, guint limit) {
   return MIN(limit, limit * replicas / base + limit / 16 + 8);
 }
 
+typedef enum { LIST_NAMES, LIST_WITH_TOMBSTONES, LIST_WHOLE } Listing;
+
 static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
-                      gboolean whole, QfsListDone done, gpointer data) {
+                      Listing what, QfsListDone done, gpointer data) {
   Page *page = g_slice_new0(Page);
   page->op = op;
   page->dir = g_strdup(dir);
@@ -278,7 +281,8 @@ static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char 
   page->after = g_strdup(after);
   page->limit = CLAMP(limit, 1, LIST_LIMIT_MAX);
   page->reach = first_reach(c, page->limit);
-  page->whole = whole;
+  page->whole = what == LIST_WHOLE;
+  page->with_tombstones = what != LIST_NAMES;
   page->done = done;
   page->data = data;
   page_start(c, page);
@@ -315,13 +319,14 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, NULL);
   op->sent = TRUE; /* nothing to unwind */
   qfs_wake_at(c, op->deadline_us);
-  list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512, FALSE,
-            listed, qfs_op_ref(op));
+  list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
+            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, listed,
+            qfs_op_ref(op));
 }
 
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data) {
-  list_page(c, NULL, dir, after, WHOLE_LIMIT, TRUE, done, data);
+  list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, done, data);
 }
 
 /* ---- is a directory empty? ---- */
@@ -344,5 +349,5 @@ void qfs_list_is_empty(QfsCoordinator *c, QfsOp *op, guint64 dir, QfsEmptyDone d
   Empty *empty = g_new(Empty, 1);
   empty->done = done;
   empty->data = data;
-  list_page(c, op, text, NULL, 16, FALSE, first_listed, empty);
+  list_page(c, op, text, NULL, 16, LIST_NAMES, first_listed, empty);
 }
