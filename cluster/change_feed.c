@@ -116,7 +116,7 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
 void qfs_change_feed_deliver(QfsChangeFeed *feed) {
   pthread_mutex_lock(&feed->order);
   for (Entry *entry = take(feed); entry != NULL; entry = take(feed)) {
-    const QfsChange change = {entry->kind, entry->record, entry->former_key};
+    const QfsChange change = {entry->kind, entry->record, entry->former_key, NULL};
     if (feed->func != NULL)
       feed->func(&change, feed->user_data);
     entry_free(entry);

@@ -40,6 +40,9 @@ typedef struct {
   /* RENAME; LINK: a name that it had before, or the file's own key; changes of a file with several
    * names: the one that was given, or NULL; else NULL */
   const char *former_key;
+  /* of a shared store: the records of the directories above both keys, as the writer knew them; of
+   * a very deep tree only the nearest ones. Else NULL */
+  GPtrArray *directories;
 } QfsChange;
 
 typedef void (*QfsChangeFunc)(const QfsChange *change, gpointer user_data);

@@ -19,5 +19,6 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
   g_free(status->tombstone_gc_waits_for);
   g_free(status->waits_for);
   g_free(status->resize_waits_for);
+  qfs_shared_status_free(status->shared);
   g_free(status);
 }

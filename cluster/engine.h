@@ -1,7 +1,7 @@
 /* engine.h - the store as fs/ and other users in the process see it.
  *
  * Owns: the set of operations that every engine offers. Two engines: the embedded cluster
- * (qfs_engine_open_embedded) and, later, etcd.
+ * (qfs_engine_open_embedded) and etcd (qfs_engine_open_etcd).
  * Threading: any thread may call anything except close. submit never blocks on nodes (unless
  * request->run_inline allows it to do their work): it returns when the request is answered or
  * queued; a hot get is answered inside submit by the calling thread. Nothing here calls `done` with
@@ -31,6 +31,7 @@ typedef struct {
   gboolean faults;      /* fault injection allowed */
   /* the store is deleted when the process ends, which has no other one: nothing is synced */
   gboolean temporary;
+  QfsEtcdConfig etcd; /* that engine also uses timeout_ms and tombstone_grace_s */
 } QfsEngineConfig;
 
 typedef enum {
@@ -138,6 +139,7 @@ typedef struct {
   /* why the store's own files are gone from there, and not written again; NULL: they are there */
   char *store_fault;
   QfsNodeStatus node[QFS_NODES_MAX]; /* node i-1 */
+  QfsSharedStatus *shared;           /* of a shared store, which has no nodes; else NULL */
 } QfsEngineStatus;
 
 typedef struct QfsEngine QfsEngine;
@@ -188,6 +190,17 @@ typedef struct {
    * threads are kept by disks that do not answer. The store is closed and unlocked without them,
    * and the process is to end soon. */
   gboolean (*close)(QfsEngine *engine, guint timeout_ms);
+
+  /* Only the engine of a shared store has these (shared.h). */
+
+  /* Sets the listener; NULL: none. On return the former one is not called any more. */
+  void (*listen)(QfsEngine *engine, QfsForeignFunc func, gpointer user_data);
+  /* Was the caller told of all changes of `key` that a system call has to see which began at
+   * `since_us` (as in QfsRequest)? Negative: no, submit a CONFIRM. Else yes; and that stays so for
+   * so many microseconds, for which the kernel may keep it. Takes only a leaf lock. */
+  gint64 (*current_us)(QfsEngine *engine, const char *key, gint64 since_us);
+  /* Has this host lost a lock on the file of this number? Takes only a leaf lock. */
+  gboolean (*has_lost_lock)(QfsEngine *engine, guint64 number);
 } QfsEngineOps;
 
 struct QfsEngine {
@@ -210,6 +223,10 @@ typedef void (*QfsEngineWatch)(const char *key, gpointer user_data);
 QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatch watch,
                                     gpointer watch_data, GError **error);
 
+/* Loads the etcd engine, and opens or creates the store of config->etcd. Blocks. Errors are one
+ * line; QFS_ENGINE_ERROR_CONFIG: endpoints, certificates, login, rights or bucket are wrong. */
+QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error);
+
 /* N and K of the store in directory `dir`, as its store.conf tells, or where that is gone its
  * nodes, in their usual places or in `node_dirs` (NULL: none is named), so that defaults can follow
  * an existing store. FALSE, outputs untouched: no store there, or its store.conf can't be read.
@@ -225,6 +242,9 @@ typedef enum {
   QFS_ENGINE_ERROR_FAILED
 } QfsEngineError;
 
+static inline gboolean qfs_engine_is_shared(const QfsEngine *engine) {
+  return engine->ops->listen != NULL;
+}
 static inline void qfs_engine_submit(QfsEngine *engine, QfsRequest *request) {
   engine->ops->submit(engine, request);
 }

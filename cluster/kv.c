@@ -14,7 +14,8 @@ QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record) {
 void qfs_txn_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
                   const char *former_key) {
   g_assert(txn->n_events < QFS_TXN_EVENTS_MAX);
-  txn->events[txn->n_events++] = (QfsChange){kind, qfs_record_ref(record), g_strdup(former_key)};
+  txn->events[txn->n_events++] =
+      (QfsChange){kind, qfs_record_ref(record), g_strdup(former_key), NULL};
 }
 
 void qfs_txn_answer(QfsTxn *txn, const QfsRecord *record, const QfsRecord *replaced) {

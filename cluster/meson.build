@@ -1,8 +1,10 @@
 cluster_sources = files(
   'change_feed.c',
   'engine.c',
+  'hybrid_clock.c',
   'kv.c',
   'request.c',
+  'shared.c',
   'status.c',
   'value_layout.c',
   'files/create.c',
@@ -28,7 +30,6 @@ cluster_sources = files(
   'replicas/node/node.c',
   'replicas/node/node_serve.c',
   'replicas/protocol/env.c',
-  'replicas/protocol/hybrid_clock.c',
   'replicas/protocol/link_faults.c',
   'replicas/protocol/message.c',
   'replicas/protocol/placement.c',
@@ -89,3 +90,4 @@ cluster_sources = files(
 cluster_lib = static_library('cluster', cluster_sources,
   dependencies: [storage_dep, thread_dep], include_directories: root_inc)
 cluster_dep = declare_dependency(link_with: cluster_lib, dependencies: [storage_dep, thread_dep])
+subdir('etcd')

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "cluster/shared.h"
 #include "cluster/status.h"
 #include "storage/replica.h"
 
@@ -74,6 +75,22 @@ typedef enum {
   /* Asks for a comparison of all holders of all keys, whose differences are repaired; with
    * QFS_SCRUB_VERIFY all data is read and verified, too. Ends at once, like GC. */
   QFS_REQUEST_SCRUB,
+
+  /* Only the engine of a shared store serves these (shared.h). */
+
+  /* Ends when the listener was told of all changes of `key` that were acknowledged at `since_us`.
+   * One small request serves all that wait, and confirms all other keys, too. */
+  QFS_REQUEST_CONFIRM,
+  /* This host has a file open whose last name another host removed. `record` is its last version,
+   * whole, and `key` is "/orphan/NUMBER". The file goes on there, for all hosts that keep it, until
+   * each has sent a REMOVE of that key. Output: `record`. QFS_STALE: its bytes are gone. */
+  QFS_REQUEST_KEEP,
+  /* Sets `lock` on the file of this `number`, in place of what its owner has in that range; with
+   * QFS_LOCK_NONE releases the range. QFS_BUSY: `lock` is now one that is in the way. A release
+   * takes effect in the end even if it fails, and costs no request if the owner has nothing.
+   * A lock is lost when this host's session ended and another host took it. From then until its
+   * release new locks on that file, and all changes by this host, end with QFS_IO. */
+  QFS_REQUEST_LOCK,
 } QfsRequestType;
 
 enum {
@@ -125,6 +142,10 @@ enum {
    * directory of this name gets. So something can be deleted in a directory that is not there, and
    * stays so for who comes with an older timestamp. */
   QFS_REMOVE_PLACE = 1 << 6,
+};
+enum {
+  QFS_LOCK_TEST = 1 << 0, /* nothing is set */
+  QFS_LOCK_WAIT = 1 << 1, /* QFS_BUSY only after 200 ms: the requester may then ask again */
 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
 /* Tombstones are among the entries, in the order of names, and count towards `limit`. The directory
@@ -213,6 +234,10 @@ struct QfsRequest {
   gint64 now_ns;         /* wall time of the call: becomes mtime and ctime of what changes */
   guint node;
   QfsNodeAction action;
+  QfsLock lock; /* LOCK: also an output */
+  /* shared store: when the system call began, or later, by qfs_boottime_us; 0: now. The answer need
+   * not show what other hosts did after that, which saves requests */
+  gint64 since_us;
 
   /* outputs; owned by the request */
   QfsStatus status;

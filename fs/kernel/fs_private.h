@@ -35,7 +35,6 @@ typedef struct QfsSession QfsSession;
 typedef struct QfsMove QfsMove;
 
 #define QFS_CONTROL_NAME ".quorumfs"
-#define QFS_ORPHAN_DIR "/orphan"
 /* Caches are dropped by what changes, never by age. */
 #define QFS_CACHE_SECONDS 3600.0
 /* readers_and_truncation.h: how long an open waits for readers or for `>` until it looks at them,

@@ -1,7 +1,7 @@
 /* check.c - versions and nodes' steps; see check.h. */
 #include "check.h"
 
-#include "cluster/replicas/protocol/hybrid_clock.h"
+#include "cluster/hybrid_clock.h"
 #include "cluster/replicas/protocol/placement.h"
 
 #include <string.h>

@@ -16,6 +16,7 @@ FLOORS = [
     "cluster/replicas/protocol", "cluster/replicas/node", "cluster/replicas/membership", "cluster/replicas/replication",
     "cluster/replicas/requests", "cluster/replicas/gc", "cluster/replicas/rebalance", "cluster/replicas/repair",
     "cluster/replicas/recovery", "cluster/replicas/runtime",
+    "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/requests", "cluster/etcd",
     "fs/util", "fs/mount", "fs/kernel", "fs/control", "fs/ops", "fs", "fs/cli",
 ]
 SHARED = "cluster/replicas"  # the coordinator itself, which all its rooms belong to

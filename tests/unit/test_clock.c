@@ -1,5 +1,5 @@
 /* test_clock.c - the hybrid logical clock: unique, increasing, under its ceiling. */
-#include "cluster/replicas/protocol/hybrid_clock.h"
+#include "cluster/hybrid_clock.h"
 #include "cluster/replicas/runtime/awake_clock.h"
 
 #define MS(x) ((guint64)(x) << QFS_CLOCK_MS_SHIFT)

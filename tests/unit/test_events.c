@@ -20,7 +20,7 @@ static void set_up(void) {
 static void add(QfsEvents *events, QfsChangeKind kind, guint64 timestamp, const char *key,
                 const char *former) {
   g_autoptr(QfsRecord) record = qfs_record_new_tombstone(key, timestamp);
-  qfs_events_add(events, &(QfsChange){kind, record, former});
+  qfs_events_add(events, &(QfsChange){kind, record, former, NULL});
 }
 
 static void reads(QfsEventsReader *reader, guint64 offset, gsize size, const char *expected) {

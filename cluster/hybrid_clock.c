@@ -1,4 +1,4 @@
-#include "cluster/replicas/protocol/hybrid_clock.h"
+#include "cluster/hybrid_clock.h"
 #include "storage/broken.h"
 
 void qfs_clock_init(QfsClock *clock, guint id, guint64 floor, guint64 ceiling) {
