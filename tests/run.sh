@@ -58,9 +58,12 @@ cd "$top" || exit 2
 
 # shellcheck source=tests/lib/packages.sh
 . "$top/tests/lib/packages.sh"
+needs_etcd() { [[ " ${suites[*]} " =~ \ (mount|etcd|sanitize)\  ]]; }
 mapfile -t missing < <(packages_missing_for_build && packages_missing_for_tests
+  ! needs_etcd || packages_missing_for_etcd
   [[ " ${suites[*]} " != *" sanitize "* ]] || packages_missing_for_sanitizers)
-if [ "${#missing[@]}" -gt 0 ] && ! (packages_install "${missing[@]}"); then
+if { [ "${#missing[@]}" -gt 0 ] && ! (packages_install "${missing[@]}"); } ||
+  { needs_etcd && ! packages_install_s3rver; }; then
   echo "0 passed, 1 failed"
   exit 2
 fi

@@ -56,6 +56,32 @@ mkfs.btrfs btrfs-progs
 END
 }
 
+# The same for tests/lib/etcd.sh.
+packages_missing_for_etcd() {
+  local command package
+  while read -r command package; do
+    command -v "$command" >/dev/null 2>&1 || echo "$package"
+  done <<'END'
+etcd etcd-server
+etcdctl etcd-client
+openssl openssl
+ip iproute2
+node nodejs
+npm npm
+END
+}
+
+# The object store of the tests. Debian has no small one, so npm puts it into the user's cache.
+s3rver_version=3.7.1
+s3rver_dir=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/quorumfs/s3rver-$s3rver_version
+s3rver=$s3rver_dir/node_modules/.bin/s3rver
+packages_install_s3rver() {
+  [ ! -e "$s3rver" ] || return 0
+  echo "quorumfs: installing s3rver $s3rver_version in $s3rver_dir" >&2
+  mkdir -p "$s3rver_dir" && npm install --prefix "$s3rver_dir" --ignore-scripts --no-audit \
+    --no-fund --loglevel error "s3rver@$s3rver_version" >/dev/null
+}
+
 # The same for tests/sanitize.sh.
 packages_missing_for_sanitizers() { command -v clang >/dev/null 2>&1 || echo clang; }
 
@@ -110,6 +136,11 @@ packages_install() {
       echo "quorumfs: packages could not be installed: $*" >&2
       exit 2
     fi
+  fi
+  # Debian starts the server that it installs. The tests start their own.
+  if [[ " $* " == *" etcd-server "* ]]; then
+    "${as_root[@]}" invoke-rc.d etcd stop >/dev/null 2>&1 || true
+    "${as_root[@]}" update-rc.d etcd disable >/dev/null 2>&1 || true
   fi
 }
 

@@ -34,6 +34,7 @@ store=$work/store
 mkdir "$mnt"
 points=0
 failures=0
+at_exit=() # functions to call when the daemons have ended
 
 diag() { printf '%s\n' "$*" | sed 's/^/# /'; }
 
@@ -140,7 +141,7 @@ release_disks() { local disk; for disk in "${disks[@]}"; do umount "$disk" 2>/de
 # mount_store [OPTIONS]: mounts $store on $mnt, in the foreground of a process of ours; its pid: $daemon. A test that is not about
 # deadlines sets request_timeout_ms, so that a machine that stands still for seconds fails no request and no node.
 mount_store() {
-  local options=store=$store${request_timeout_ms:+,timeout=$request_timeout_ms}${1:+,$1}
+  local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=$request_timeout_ms}${1:+,$1}
   : >"$work/out"
   "$QUORUMFS" mount -f -o "$options" "$mnt" >"$work/out" 2>>"$work/log" 9>&- &
   daemon=$!
@@ -185,7 +186,7 @@ own_processes() {
 }
 
 clean_up() {
-  local pid own
+  local pid own step
   [ -z "${watchdog-}" ] || kill "$watchdog" 2>/dev/null
   if [ -e "$work/pids" ]; then
     own=$(own_processes)
@@ -195,6 +196,7 @@ clean_up() {
   while read -r mounted; do
     umount -l "$mounted" 2>/dev/null || fusermount3 -u -z "$mounted" 2>/dev/null
   done < <(awk -v work="$work/" 'index($5, work) == 1 { print $5 }' /proc/self/mountinfo)
+  for step in "${at_exit[@]}"; do "$step"; done
   rm -rf --one-file-system "$work"
 }
 

@@ -1,0 +1,187 @@
+# shellcheck shell=bash
+# etcd.sh - sourced after tap.sh: three etcd members and an object store for one test.
+#
+#   start_etcd && start_s3 || exit 1
+#   mount_host a read_leases          # at $work/a
+#   kill_member "$(etcd_leader)"
+#
+# Each test has a loopback address of its own, so ports never collide, and a member that restarts
+# finds its port free. The exit trap of tap.sh ends the servers, after the mounts.
+
+[ -z "${etcd_host-}" ] || return 0
+# shellcheck source=tests/lib/packages.sh
+. "$top/tests/lib/packages.sh"
+
+etcd_host=127.$((64 + ($$ >> 16))).$(($$ >> 8 & 255)).$(($$ & 255))
+export no_proxy=$etcd_host${no_proxy:+,$no_proxy}
+# Data and logs of the members. In memory if there is room: each member reserves 128 MB of log.
+if [ "$(df --output=avail -m /dev/shm 2>/dev/null | tail -1)" -ge 4096 ] 2>/dev/null; then
+  etcd_dir=$(mktemp -d /dev/shm/quorumfs-etcd-XXXXXX)
+else
+  etcd_dir=$(mktemp -d "$work/etcd-XXXXXX")
+fi
+certs=$work/certs
+etcd_scheme=http etcd_flags=() etcdctl_flags=()
+etcd_endpoints= # "URL+URL+URL"
+etcd_login=     # ",cacert=...": the mount options of TLS and of the user
+s3_options=     # ",chunks=..."
+declare -gA host_pid
+
+# The argument of -o for the servers that were started.
+etcd_options() { echo "engine=etcd,endpoints=$etcd_endpoints$etcd_login$s3_options"; }
+
+# ---- servers ----
+
+start_server() { # NAME COMMAND...; no child of the test, whose `wait` is not to wait for it
+  ("${@:2}" >>"$etcd_dir/$1.log" 2>&1 </dev/null 9>&- & echo $! >"$etcd_dir/$1.pid")
+}
+server_pid() { cat "$etcd_dir/$1.pid"; }
+has_ended() { ! grep -qs '^State:.[^ZX]' /proc/"$1"/task/*/status; }
+kill_server() { # NAME
+  local pid
+  pid=$(server_pid "$1") && rm "$etcd_dir/$1.pid" || return
+  if grep -qsaF "$work" "/proc/$pid/environ"; then
+    kill -KILL "$pid" && within 60 has_ended "$pid"
+  fi
+}
+stop_servers() {
+  local file
+  for file in "$etcd_dir"/*.pid; do
+    [ ! -e "$file" ] || kill_server "$(basename "$file" .pid)"
+  done
+  rm -rf "$etcd_dir"
+}
+at_exit+=(stop_servers)
+
+# make_certificate NAME: $certs/NAME.crt and NAME.key for $etcd_host, signed by $certs/ca.crt.
+make_certificate() {
+  local request=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2)
+  mkdir -p "$certs"
+  [ -e "$certs/ca.crt" ] ||
+    "${request[@]}" -subj /CN=ca -keyout "$certs/ca.key" -out "$certs/ca.crt"
+  "${request[@]}" -subj "/CN=$1" -keyout "$certs/$1.key" -out "$certs/$1.crt" \
+    -CA "$certs/ca.crt" -CAkey "$certs/ca.key" -addext basicConstraints=CA:FALSE \
+    -addext "subjectAltName=IP:$etcd_host"
+} 2>>"$etcd_dir/openssl.log"
+
+# ---- etcd: the members are 1, 2 and 3 ----
+
+member_url() { echo "$etcd_scheme://$etcd_host:2379$1"; }
+peer_url() { echo "http://$etcd_host:2380$1"; }
+
+# etcdctl as etcd's root: at one member; at any.
+member_ctl() { etcdctl --endpoints "$(member_url "$1")" "${etcdctl_flags[@]}" "${@:2}"; }
+etcd_ctl() {
+  etcdctl --endpoints "${etcd_endpoints//+/,}" --dial-timeout 30s --command-timeout 60s \
+    "${etcdctl_flags[@]}" "$@"
+}
+
+# start_member N: does not wait, for a member without a majority never serves.
+start_member() {
+  start_server "m$1" etcd --name "m$1" --data-dir "$etcd_dir/m$1" --logger zap --log-level warn \
+    --listen-client-urls "$(member_url "$1")" --advertise-client-urls "$(member_url "$1")" \
+    --listen-peer-urls "$(peer_url "$1")" --initial-advertise-peer-urls "$(peer_url "$1")" \
+    --initial-cluster "m1=$(peer_url 1),m2=$(peer_url 2),m3=$(peer_url 3)" --pre-vote \
+    "${etcd_flags[@]}"
+}
+listens() { (: <>"/dev/tcp/$etcd_host/$1"); } # PORT
+member_serves() { listens "2379$1" && member_ctl "$1" get health; }
+await_member() {
+  within 120 member_serves "$1" && return
+  diag "etcd member $1 does not serve: $(tail -5 "$etcd_dir/m$1.log")"
+  return 1
+}
+kill_member() { kill_server "m$1"; }
+pause_member() { kill -STOP "$(server_pid "m$1")"; }
+resume_member() { kill -CONT "$(server_pid "m$1")"; }
+restart_member() {
+  [ ! -e "$etcd_dir/m$1.pid" ] || kill_member "$1"
+  start_member "$1" && await_member "$1"
+}
+
+# Prints the number of the leader; waits for an election.
+etcd_leader() {
+  local leader
+  within 60 find_leader && echo "$leader"
+}
+find_leader() {
+  for leader in 1 2 3; do
+    grep -q '^State:.[RSD]' "/proc/$(server_pid "m$leader")/status" || continue
+    [ "$(member_ctl "$leader" endpoint status | cut -d, -f5)" != " true" ] || return 0
+  done
+  return 1
+}
+
+# start_etcd [tls] [users] [--FLAG-OF-ETCD=VALUE]...
+#   tls    clients need a certificate; the mounts have that of "alice"
+#   users  only alice has rights, and only to keys that begin with /quorumfs. Without tls she logs
+#          in with the password in $work/password
+start_etcd() {
+  local word users=no member
+  for word in "$@"; do
+    case $word in
+    tls) prepare_tls || return ;;
+    users) users=yes etcd_flags+=(--bcrypt-cost 4) ;;
+    *) etcd_flags+=("$word") ;;
+    esac
+  done
+  etcd_endpoints=$(member_url 1)+$(member_url 2)+$(member_url 3)
+  for member in 1 2 3; do start_member $member; done
+  for member in 1 2 3; do await_member $member || return; done
+  [ $users = no ] || add_users >/dev/null
+}
+
+prepare_tls() {
+  make_certificate server && make_certificate root && make_certificate alice || return
+  etcd_scheme=https
+  etcd_flags+=(--cert-file "$certs/server.crt" --key-file "$certs/server.key"
+    --client-cert-auth --trusted-ca-file "$certs/ca.crt")
+  etcdctl_flags=(--cacert "$certs/ca.crt" --cert "$certs/root.crt" --key "$certs/root.key")
+  etcd_login=,cacert=$certs/ca.crt,cert=$certs/alice.crt,key=$certs/alice.key
+}
+
+add_users() {
+  (umask 077 && echo secret-of-alice >"$work/password")
+  etcd_ctl user add root:secret-of-root && etcd_ctl user add alice:secret-of-alice &&
+    etcd_ctl role add files && etcd_ctl role grant-permission files --prefix readwrite /quorumfs &&
+    etcd_ctl user grant-role alice files && etcd_ctl role add root &&
+    etcd_ctl user grant-role root root && etcd_ctl auth enable || return
+  if [ $etcd_scheme = http ]; then
+    etcdctl_flags=(--user root:secret-of-root)
+    etcd_login=,user=alice,password_file=$work/password
+  fi
+}
+
+# ---- the object store: s3rver, which does not verify signatures ----
+
+# start_s3 [tls]: with the bucket "bucket", at $s3_url. After kill_s3 it has its objects still.
+start_s3() {
+  local flags=() scheme=http trust=
+  if [ "${1-}" = tls ]; then
+    make_certificate s3 || return
+    scheme=https flags=(--cert "$certs/s3.crt" --key "$certs/s3.key")
+    trust=,chunks_cacert=$certs/ca.crt
+  fi
+  (umask 077 && echo S3RVER:S3RVER >"$work/s3.key")
+  s3_url=$scheme://$etcd_host:23799/bucket
+  s3_options=,chunks=s3+$s3_url,chunks_key_file=$work/s3.key$trust
+  # It needs DES for listings of several pages.
+  start_server s3 node --openssl-legacy-provider "$s3rver" --silent --directory "$work/s3" \
+    --address "$etcd_host" --port 23799 --no-vhost-buckets "${flags[@]}" --configure-bucket bucket
+  within 120 listens 23799 && return
+  diag "s3rver does not serve (tests/run.sh installs it): $(tail -5 "$etcd_dir/s3.log")"
+  return 1
+}
+kill_s3() { kill_server s3; }
+count_objects() { find "$work/s3/bucket" -name '*._S3rver_object' | wc -l; }
+
+# ---- hosts: mounts of the one store ----
+
+# mount_host NAME [OPTIONS]: at $work/NAME; its daemon is ${host_pid[NAME]}.
+mount_host() {
+  local mnt=$work/$1 daemon
+  is_mounted || mkdir -p "$mnt"
+  store_options=$(etcd_options) mount_store "${2-}" && host_pid[$1]=$daemon
+}
+unmount_host() { mnt=$work/$1 daemon=${host_pid[$1]} unmount_store; }
+kill_host() { daemon=${host_pid[$1]} kill_daemon; }
