@@ -30,12 +30,16 @@ subdir('storage')   # storage_lib, storage_dep
 subdir('cluster')   # cluster_lib, cluster_dep
 subdir('fs')        # fs_lib, fs_dep
 
-quorumfs_exe = executable('quorumfs',
+etcd_module = shared_module('quorumfs-etcd', etcd_build, name_prefix: '', link_whole: etcd_lib,
+  dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden',
+  install: true, install_dir: 'lib/quorumfs', install_mode: 'rw-r--r--', install_tag: 'runtime')
+quorumfs_exe = executable('quorumfs', 'cluster/etcd_module.c', etcd_build,
   'fs/cli/main.c', 'fs/mount/mount_users.c', 'fs/mount/mount_guard.c', 'fs/mount/daemon.c', 'fs/mount/temporary.c', 'fs/serve.c', 'fs/mount/process_limits.c', 'fs/control/metrics_http.c',
   'fs/cli/cli.c', 'fs/cli/cli_error.c', 'fs/cli/cli_answers.c', 'fs/cli/cli_rpc.c', 'fs/cli/cli_mount.c', 'fs/cli/cli_umount.c', 'fs/cli/cli_put.c', 'fs/cli/cli_get.c',
   'fs/cli/cli_delete.c', 'fs/cli/cli_status.c', 'fs/cli/cli_nodes.c', 'fs/cli/cli_partition.c', 'fs/cli/cli_gc.c', 'fs/cli/cli_run.c', 'fs/cli/cli_scrub.c', 'fs/cli/cli_watch.c',
   'fs/cli/cli_older.c', 'fs/mount/remount.c', 'fs/cli/cli_top.c', 'fs/cli/top_frame.c', 'fs/cli/top_screen.c', 'fs/cli/cli_with.c',
-  dependencies: [fs_dep, fuse_dep, json_dep, microhttpd_dep], link_args: '-Wl,--build-id=sha1', install: true)
+  dependencies: [fs_dep, fuse_dep, json_dep, microhttpd_dep], link_args: '-Wl,--build-id=sha1',
+  link_depends: etcd_module, install: true)
 install_symlink('mount.fuse.quorumfs', pointing_to: get_option('prefix') / get_option('bindir') / 'quorumfs',
   install_dir: get_option('sbindir'), install_tag: 'runtime')
 configure_file(input: 'fs/quorumfs.1', output: 'quorumfs.1', capture: true, # names files where they are installed

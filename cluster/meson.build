@@ -91,3 +91,4 @@ cluster_lib = static_library('cluster', cluster_sources,
   dependencies: [storage_dep, thread_dep], include_directories: root_inc)
 cluster_dep = declare_dependency(link_with: cluster_lib, dependencies: [storage_dep, thread_dep])
 subdir('etcd')
+subdir('etcd/runtime')

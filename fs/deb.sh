@@ -73,7 +73,8 @@ END
 find_libraries() {
   mkdir "$work/debian"
   printf 'Source: quorumfs\n\nPackage: quorumfs\nArchitecture: any\n' >"$work/debian/control"
-  (cd "$work" && dpkg-shlibdeps -O -e"$root/usr/bin/quorumfs") | sed -n 's/^shlibs:Depends=//p'
+  (cd "$work" && dpkg-shlibdeps -O -e"$root/usr/bin/quorumfs" -e"$root/usr/lib/quorumfs/quorumfs-etcd.so") |
+    sed -n 's/^shlibs:Depends=//p'
 }
 
 write_control() {
@@ -86,7 +87,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
-Depends: $libraries, fuse3
+Depends: $libraries, glib-networking, fuse3
 Section: utils
 Priority: optional
 Description: replicated key-value store whose keys are files

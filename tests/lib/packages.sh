@@ -23,7 +23,13 @@ json-glib-1.0 >= 1.6|libjson-glib-dev
 sqlite3 >= 3.40|libsqlite3-dev
 libxxhash >= 0.8|libxxhash-dev
 libmicrohttpd >= 0.9.75|libmicrohttpd-dev
+libcurl >= 7.88|libcurl4-openssl-dev
+libnghttp2 >= 1.52|libnghttp2-dev
+libprotobuf-c >= 1.4|libprotobuf-c-dev
 END
+  # TLS to etcd: GIO loads it at run time.
+  module=$(pkg-config --variable=giomoduledir gio-2.0 2>/dev/null || true)
+  [ -e "$module/libgiognutls.so" ] || [ -e "$module/libgioopenssl.so" ] || echo glib-networking
 }
 
 # The same for what only the tests use.
@@ -103,7 +109,6 @@ END
     pkg-config --exists "$module" >/dev/null 2>&1 || echo "$package"
   done <<'END'
 hiredis|libhiredis-dev
-libcurl|libcurl4-openssl-dev
 END
 }
 

@@ -1,0 +1,261 @@
+/* bucket.c - see bucket.h. */
+#include "cluster/etcd/client/bucket.h"
+
+#include "cluster/etcd/client/s3.h"
+
+/* Each verb has its own lane, so that a read never waits behind a thousand deletions. */
+#define LANES (S3_LIST + 1)
+#define LANE_CONNECTIONS 8
+#define FIRST_PAUSE_US 50000
+
+typedef struct {
+  GQueue waiting, running; /* Job */
+} Lane;
+
+struct Bucket {
+  S3Account *account;
+  Http *http;
+  char *folder;
+  gint64 timeout_us;
+  Lane lanes[LANES];
+  gint64 succeeded_us;
+  guint64 requests;
+  char *fault;
+};
+
+typedef struct {
+  Bucket *bucket;
+  S3Request request;
+  HttpTransfer *transfer; /* NULL: it waits in the queue, or for its next try */
+  gint64 queued_us, deadline_us, next_try_us, pause_us;
+  EtcdDone done;
+  gpointer user_data;
+} Job;
+
+static void on_response(const HttpResult *result, gpointer data);
+
+static Lane *lane_of(const Job *job) {
+  return &job->bucket->lanes[job->request.verb];
+}
+
+static void send_job(Job *job) {
+  Bucket *bucket = job->bucket;
+  bucket->requests++;
+  job->transfer = s3_send(bucket->account, bucket->http, &job->request, on_response, job);
+}
+
+static void advance(Lane *lane) {
+  while (lane->running.length < LANE_CONNECTIONS && lane->waiting.length > 0) {
+    Job *job = g_queue_pop_head(&lane->waiting);
+    g_queue_push_tail(&lane->running, job);
+    job->deadline_us = qfs_boottime_us() + job->bucket->timeout_us;
+    send_job(job);
+  }
+}
+
+static void finish(Job *job, const EtcdReply *reply) {
+  if (!g_queue_remove(&lane_of(job)->running, job))
+    g_queue_remove(&lane_of(job)->waiting, job);
+  g_clear_pointer(&job->transfer, http_cancel);
+  job->done(reply, job->user_data);
+  g_free(job->request.key);
+  g_free(job->request.after);
+  g_bytes_unref(job->request.data);
+  g_free(job);
+}
+
+static void succeed(Job *job, const EtcdReply *reply) {
+  job->bucket->succeeded_us = qfs_boottime_us();
+  g_clear_pointer(&job->bucket->fault, g_free);
+  finish(job, reply);
+}
+
+/* ETCD_UNKNOWN: another try may help. */
+static void fail(Job *job, EtcdOutcome outcome, const char *fault) {
+  Bucket *bucket = job->bucket;
+  g_free(bucket->fault);
+  bucket->fault = g_strdup_printf("the bucket %s: %s", bucket->account->url, fault);
+  job->next_try_us = qfs_boottime_us() + job->pause_us;
+  job->pause_us = MIN(2 * job->pause_us, G_USEC_PER_SEC);
+  if (outcome != ETCD_UNKNOWN || job->next_try_us >= job->deadline_us)
+    finish(job, &(EtcdReply){.outcome = outcome, .reason = bucket->fault});
+}
+
+/* ---- responses ---- */
+
+static void take_data(Job *job, const HttpResult *result) {
+  /* 416: the range begins behind the end. 200: the store has ignored the range. */
+  const gsize size = result->status == 416 ? 0 : g_bytes_get_size(result->body);
+  const gsize skip = result->status == 200 ? MIN(job->request.offset, size) : 0;
+  g_autoptr(GBytes) data =
+      g_bytes_new_from_bytes(result->body, skip, MIN(size - skip, job->request.length));
+  succeed(job, &(EtcdReply){.data = data});
+}
+
+static void take_listing(Job *job, const HttpResult *result) {
+  g_autoptr(S3Document) page = s3_parse(result->body);
+  g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+  for (guint i = 0; i < page->keys->len; i++) {
+    const char *key = page->keys->pdata[i];
+    if (g_str_has_prefix(key, job->request.key) && g_strcmp0(key, job->request.after) > 0)
+      g_ptr_array_add(names, g_strdup(key + strlen(job->bucket->folder)));
+  }
+  if (page->is_listing && (names->len > 0 || !page->is_truncated)) {
+    succeed(job, &(EtcdReply){.names = names});
+  } else if (g_strcmp0(page->next_marker, job->request.after) > 0) { /* an empty page */
+    g_free(job->request.after);
+    job->request.after = g_steal_pointer(&page->next_marker);
+    send_job(job);
+  } else {
+    fail(job, ETCD_REFUSED, "its answer is no S3 listing");
+  }
+}
+
+static EtcdOutcome outcome_of(long status, const char *code) {
+  if (status == 507 || strstr(code, "QuotaExceeded") != NULL || strstr(code, "StorageFull") != NULL)
+    return ETCD_NO_SPACE;
+  const char *const passing[] = {"RequestTimeout", "BadDigest", "OperationAborted", NULL};
+  if (status >= 500 || status == 408 || status == 429 || g_strv_contains(passing, code))
+    return ETCD_UNKNOWN;
+  return ETCD_REFUSED;
+}
+
+static const char *hint_for(long status, const char *code) {
+  if (outcome_of(status, code) == ETCD_NO_SPACE)
+    return "it is full";
+  if (g_str_equal(code, "RequestTimeTooSkewed"))
+    return "this host's clock is wrong";
+  if (status == 301 || g_str_equal(code, "AuthorizationHeaderMalformed"))
+    return "it is in another region";
+  if (status == 401 || status == 403)
+    return "the keys are wrong, or lack the right";
+  return status == 404 ? "it does not exist" : "the request failed";
+}
+
+/* Only the code of an error is shown: the rest may quote the request with its token. */
+static void take_error(Job *job, const HttpResult *result) {
+  g_autoptr(S3Document) error = s3_parse(result->body);
+  const gboolean is_absent = g_str_equal(error->code, "NoSuchKey");
+  if (is_absent && job->request.verb == S3_GET) {
+    succeed(job, &(EtcdReply){.outcome = ETCD_NOT_FOUND, .reason = "the bucket lacks a piece"});
+  } else if (is_absent && job->request.verb == S3_DELETE) {
+    succeed(job, &(EtcdReply){0});
+  } else {
+    g_autofree char *fault =
+        g_strdup_printf("%s (HTTP %ld%s%.60s)", hint_for(result->status, error->code),
+                        result->status, *error->code != '\0' ? " " : "", error->code);
+    fail(job, outcome_of(result->status, error->code), fault);
+  }
+}
+
+/* Requests that have waited for the timeout share the fate of those that were tried. */
+static void fail_overdue(Bucket *bucket, Lane *lane) {
+  const gint64 limit_us = qfs_boottime_us() - bucket->timeout_us;
+  if (bucket->fault == NULL || bucket->succeeded_us > limit_us)
+    return;
+  for (Job *job; (job = g_queue_peek_head(&lane->waiting)) != NULL && job->queued_us < limit_us;)
+    finish(job, &(EtcdReply){.outcome = ETCD_REFUSED, .reason = bucket->fault});
+}
+
+static void on_response(const HttpResult *result, gpointer data) {
+  Job *job = data;
+  Bucket *bucket = job->bucket;
+  Lane *lane = lane_of(job);
+  const gboolean is_ok = result->status / 100 == 2;
+  job->transfer = NULL;
+  if (result->code == CURLE_PEER_FAILED_VERIFICATION || result->code == CURLE_SSL_CACERT_BADFILE)
+    fail(job, ETCD_REFUSED, result->fault);
+  else if (result->code != CURLE_OK)
+    fail(job, ETCD_UNKNOWN, result->fault);
+  else if (job->request.verb == S3_GET && (is_ok || result->status == 416))
+    take_data(job, result);
+  else if (!is_ok)
+    take_error(job, result);
+  else if (job->request.verb == S3_LIST)
+    take_listing(job, result);
+  else
+    succeed(job, &(EtcdReply){0});
+  fail_overdue(bucket, lane);
+  advance(lane);
+}
+
+void bucket_tick(Bucket *bucket) {
+  for (Lane *lane = bucket->lanes; lane < bucket->lanes + LANES; lane++)
+    for (GList *link = lane->running.head; link != NULL; link = link->next) {
+      Job *job = link->data;
+      if (job->transfer == NULL && qfs_boottime_us() >= job->next_try_us)
+        send_job(job);
+    }
+}
+
+/* ---- requests ---- */
+
+static void enqueue(Bucket *bucket, const char *name, S3Request request, EtcdDone done,
+                    gpointer user_data) {
+  request.key = g_strconcat(bucket->folder, name, NULL);
+  Job *job = g_new(Job, 1);
+  *job = (Job){.bucket = bucket,
+               .request = request,
+               .queued_us = qfs_boottime_us(),
+               .pause_us = FIRST_PAUSE_US,
+               .done = done,
+               .user_data = user_data};
+  g_queue_push_tail(&lane_of(job)->waiting, job);
+  advance(lane_of(job));
+}
+
+void bucket_put(Bucket *bucket, const char *name, GBytes *data, EtcdDone done, gpointer user_data) {
+  enqueue(bucket, name, (S3Request){.verb = S3_PUT, .data = g_bytes_ref(data)}, done, user_data);
+}
+
+void bucket_get(Bucket *bucket, const char *name, gsize offset, gsize length, EtcdDone done,
+                gpointer user_data) {
+  enqueue(bucket, name, (S3Request){.verb = S3_GET, .offset = offset, .length = length}, done,
+          user_data);
+}
+
+void bucket_delete(Bucket *bucket, const char *name, EtcdDone done, gpointer user_data) {
+  enqueue(bucket, name, (S3Request){.verb = S3_DELETE}, done, user_data);
+}
+
+void bucket_list(Bucket *bucket, const char *prefix, const char *after, EtcdDone done,
+                 gpointer user_data) {
+  char *marker = after != NULL ? g_strconcat(bucket->folder, after, NULL) : NULL;
+  enqueue(bucket, prefix, (S3Request){.verb = S3_LIST, .after = marker}, done, user_data);
+}
+
+Bucket *bucket_new(const QfsEngineConfig *config, Http *http, GError **error) {
+  S3Account *account = s3_account_new(&config->etcd, error);
+  if (account == NULL)
+    return NULL;
+  Bucket *bucket = g_new(Bucket, 1);
+  *bucket = (Bucket){.account = account,
+                     .http = http,
+                     .folder = g_strdup(account->folder),
+                     .timeout_us = (gint64)config->timeout_ms * 1000};
+  return bucket;
+}
+
+void bucket_free(Bucket *bucket) {
+  const EtcdReply ended = {.outcome = ETCD_UNKNOWN, .reason = "the mount ends"};
+  for (Lane *lane = bucket->lanes; lane < bucket->lanes + LANES; lane++) {
+    while (lane->running.length > 0)
+      finish(g_queue_peek_head(&lane->running), &ended);
+    while (lane->waiting.length > 0)
+      finish(g_queue_peek_head(&lane->waiting), &ended);
+  }
+  s3_account_free(bucket->account);
+  g_free(bucket->folder);
+  g_free(bucket->fault);
+  g_free(bucket);
+}
+
+void bucket_enter(Bucket *bucket, const char *subfolder) {
+  g_free(bucket->folder);
+  bucket->folder = g_strconcat(bucket->account->folder, subfolder, "/", NULL);
+}
+
+void bucket_status(const Bucket *bucket, QfsSharedStatus *status) {
+  status->bucket_requests = bucket->requests;
+  status->bucket_fault = g_strdup(bucket->fault);
+}

@@ -1,0 +1,218 @@
+/* calls.c - see calls.h. */
+#include "cluster/etcd/client/calls.h"
+
+#include "cluster/etcd/client/rpc.h"
+
+#define LATE_US 200000
+
+typedef enum { RANGE, READING_TXN, WRITING_TXN, GRANT, RENEW, REVOKE, COMPACT } Kind;
+
+static const char *const methods[] = {
+    [RANGE] = ETCD_METHOD("KV/Range"),
+    [READING_TXN] = ETCD_METHOD("KV/Txn"),
+    [WRITING_TXN] = ETCD_METHOD("KV/Txn"),
+    [GRANT] = ETCD_METHOD("Lease/LeaseGrant"),
+    [RENEW] = ETCD_METHOD("Lease/LeaseKeepAlive"),
+    [REVOKE] = ETCD_METHOD("Lease/LeaseRevoke"),
+    [COMPACT] = ETCD_METHOD("KV/Compact"),
+};
+
+typedef struct {
+  GList link;
+  Calls *calls;
+  Kind kind;
+  guint gets[2];  /* of a transaction, by `succeeded` */
+  Member *member; /* NULL: none was usable, and the next tick refuses the request */
+  LoginCall *sent;
+  guint64 term; /* these three: when it was sent */
+  gint64 revision, sent_us;
+  EtcdDone done;
+  gpointer user_data;
+} Call;
+
+static void finish(Call *call, const EtcdReply *reply) {
+  g_queue_unlink(&call->calls->under_way, &call->link);
+  g_clear_pointer(&call->sent, login_cancel);
+  call->done(reply, call->user_data);
+  g_free(call);
+}
+
+static void fail(Call *call, EtcdOutcome outcome, const char *fault) {
+  g_autofree char *reason = call->member != NULL
+                                ? g_strdup_printf("etcd at %s: %s", call->member->endpoint, fault)
+                                : members_explain(call->calls->members);
+  if (outcome == ETCD_UNKNOWN && (call->member == NULL || call->kind <= READING_TXN))
+    outcome = ETCD_REFUSED;
+  finish(call, &(EtcdReply){.outcome = outcome, .reason = reason});
+}
+
+/* ---- replies ---- */
+
+static gboolean read_range(const char *prefix, const GrpcResult *result, EtcdReply *reply) {
+  RPC_AUTO Pb__RangeResponse *range = rpc_unpack(&pb__range_response__descriptor, result);
+  if (range == NULL || range->header == NULL)
+    return FALSE;
+  reply->succeeded = TRUE;
+  reply->revision = range->header->revision;
+  return rpc_add_range(reply->ranges, prefix, range);
+}
+
+static gboolean read_txn(const char *prefix, const GrpcResult *result, EtcdReply *reply) {
+  RPC_AUTO Pb__TxnResponse *txn = rpc_unpack(&pb__txn_response__descriptor, result);
+  if (txn == NULL || txn->header == NULL)
+    return FALSE;
+  reply->succeeded = txn->succeeded != 0;
+  reply->revision = txn->header->revision;
+  for (gsize i = 0; i < txn->n_responses; i++) {
+    const Pb__RangeResponse *range = txn->responses[i]->range;
+    if (range != NULL && !rpc_add_range(reply->ranges, prefix, range))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static void note_time(const Call *call) {
+  guint64 *usual_us = call->kind == WRITING_TXN ? &call->calls->write_us : &call->calls->read_us;
+  const guint64 took_us = qfs_boottime_us() - call->sent_us;
+  *usual_us = *usual_us == 0 ? took_us : (7 * *usual_us + took_us) / 8;
+}
+
+static void finish_txn(Call *call, const GrpcResult *result) {
+  MemberShared *shared = &call->calls->members->shared;
+  g_autoptr(GPtrArray) ranges = g_ptr_array_new_with_free_func((GDestroyNotify)g_array_unref);
+  EtcdReply reply = {.ranges = ranges};
+  if (!(call->kind == RANGE ? read_range : read_txn)(shared->prefix, result, &reply) ||
+      ranges->len != call->gets[reply.succeeded]) {
+    fail(call, ETCD_UNKNOWN, ETCD_MALFORMED);
+  } else if (reply.revision < call->revision) {
+    /* A stale read, or a restored etcd behind a proxy. A new connection finds out which. */
+    grpc_channel_close(call->member->channel, "its revision went back");
+    fail(call, ETCD_UNKNOWN, grpc_channel_fault(call->member->channel));
+  } else {
+    shared->revision = MAX(shared->revision, reply.revision);
+    note_time(call);
+    finish(call, &reply);
+  }
+}
+
+static void finish_other(Call *call, const GrpcResult *result) {
+  RPC_AUTO Pb__LeaseResponse *lease = rpc_unpack(&pb__lease_response__descriptor, result);
+  if (lease == NULL || lease->header == NULL || (call->kind == GRANT && lease->id <= 0))
+    fail(call, ETCD_UNKNOWN, ETCD_MALFORMED);
+  else if (call->kind == RENEW && lease->ttl <= 0)
+    fail(call, ETCD_NOT_FOUND, "the lease has ended");
+  else
+    finish(call, &(EtcdReply){.succeeded = TRUE,
+                              .revision = lease->header->revision,
+                              .lease = lease->id,
+                              .ttl_s = lease->ttl});
+}
+
+static void on_result(const GrpcResult *result, gpointer data) {
+  Call *call = data;
+  call->sent = NULL;
+  if (result->code != GRPC_OK)
+    fail(call, rpc_outcome(result), result->reason);
+  else if (call->kind <= WRITING_TXN)
+    finish_txn(call, result);
+  else
+    finish_other(call, result);
+}
+
+/* ---- requests ---- */
+
+/* Takes `message` over. */
+static Call *start(Calls *calls, Kind kind, GBytes *message, EtcdDone done, gpointer user_data) {
+  Member *member = members_choose(calls->members);
+  Call *call = g_new(Call, 1);
+  *call = (Call){.link.data = call,
+                 .calls = calls,
+                 .kind = kind,
+                 .member = member,
+                 .term = calls->members->term,
+                 .revision = calls->members->shared.revision,
+                 .sent_us = qfs_boottime_us(),
+                 .done = done,
+                 .user_data = user_data};
+  g_queue_push_tail_link(&calls->under_way, &call->link);
+  if (member != NULL)
+    call->sent =
+        login_call(member->login, &(GrpcRequest){methods[kind], message, FALSE, on_result, call});
+  g_bytes_unref(message);
+  return call;
+}
+
+static guint count_gets(const GArray *ops) {
+  guint count = 0;
+  for (guint i = 0; i < ops->len; i++)
+    count += g_array_index(ops, EtcdOp, i).kind == ETCD_GET;
+  return count;
+}
+
+void calls_txn(Calls *calls, const EtcdTxn *txn, EtcdDone done, gpointer user_data) {
+  const Kind kind = rpc_is_range(txn) ? RANGE : etcd_txn_writes(txn) ? WRITING_TXN : READING_TXN;
+  Call *call =
+      start(calls, kind, rpc_pack_txn(calls->members->shared.prefix, txn), done, user_data);
+  call->gets[TRUE] = count_gets(txn->then);
+  call->gets[FALSE] = count_gets(txn->otherwise);
+  calls->requests += call->sent != NULL;
+}
+
+static GBytes *pack_number(gint64 number) {
+  Pb__NumberRequest request = PB__NUMBER_REQUEST__INIT;
+  request.number = number;
+  return rpc_pack(&request.base);
+}
+
+void calls_grant(Calls *calls, guint ttl_s, EtcdDone done, gpointer user_data) {
+  start(calls, GRANT, pack_number(ttl_s), done, user_data);
+}
+
+void calls_renew(Calls *calls, gint64 lease, EtcdDone done, gpointer user_data) {
+  start(calls, RENEW, pack_number(lease), done, user_data);
+}
+
+void calls_revoke(Calls *calls, gint64 lease, EtcdDone done, gpointer user_data) {
+  start(calls, REVOKE, pack_number(lease), done, user_data);
+}
+
+void calls_compact(Calls *calls, gint64 revision, EtcdDone done, gpointer user_data) {
+  start(calls, COMPACT, pack_number(revision), done, user_data);
+}
+
+/* ---- requests without a reply ---- */
+
+/* NULL: a reply may still come. */
+static const char *why_hopeless(const Call *call) {
+  const Members *members = call->calls->members;
+  if (call->member == NULL)
+    return "not sent";
+  if (member_fault(call->member) != NULL)
+    return member_fault(call->member);
+  if (members->term > call->term)
+    return "the leader has changed";
+  if ((qfs_boottime_us() - call->sent_us) / 1000 >= members->shared.config->timeout_ms)
+    return "no reply within the timeout";
+  return NULL;
+}
+
+void calls_tick(Calls *calls) {
+  GList *link = calls->under_way.head;
+  for (guint left = calls->under_way.length; left > 0; left--) { /* callbacks append more */
+    Call *call = link->data;
+    link = link->next;
+    const char *fault = why_hopeless(call);
+    if (fault != NULL)
+      fail(call, ETCD_UNKNOWN, fault);
+  }
+}
+
+gboolean calls_are_late(Calls *calls) {
+  const Call *oldest = g_queue_peek_head(&calls->under_way);
+  return oldest != NULL && qfs_boottime_us() - oldest->sent_us >= LATE_US;
+}
+
+void calls_abort(Calls *calls) {
+  while (calls->under_way.length > 0)
+    fail(g_queue_peek_head(&calls->under_way), ETCD_UNKNOWN, "the mount ends");
+}

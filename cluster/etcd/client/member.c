@@ -1,0 +1,245 @@
+/* member.c - see member.h. */
+#include "cluster/etcd/client/member.h"
+
+#include "cluster/etcd/client/rpc.h"
+
+#define PROBE_US G_USEC_PER_SEC
+#define HURRIED_PROBE_US 90000
+#define METRICS_US (10 * G_USEC_PER_SEC)
+/* A member is left when it is silent for so long while the others answer so many probes. Load on
+ * this machine or on the network delays all members alike. */
+#define SILENT_MS 1000
+#define SILENT_OVERTAKEN 6
+#define RECONNECT_MS_MIN 3000
+#define NO_ANSWER "it does not answer"
+
+static void probe(Member *member);
+
+/* ---- /metrics: what the status does not tell ---- */
+
+static guint64 gauge(const char *text, const char *name) {
+  g_autofree char *start = g_strconcat("\n", name, " ", NULL);
+  const char *line = strstr(text, start);
+  const double value = line != NULL ? g_ascii_strtod(line + strlen(start), NULL) : 0;
+  return value > 0 && value < 1e18 ? (guint64)value : 0;
+}
+
+static void set_version(Member *member, const char *text) {
+  g_free(member->version);
+  member->version = g_strndup(text, strspn(text, G_CSET_DIGITS G_CSET_a_2_z ".-+"));
+}
+
+static void on_metrics(const HttpResult *result, gpointer data) {
+  Member *member = data;
+  member->metrics = NULL;
+  if (result->status != 200)
+    return;
+  const char *text = g_bytes_get_data(result->body, NULL);
+  member->quota_bytes = gauge(text, "etcd_server_quota_backend_bytes");
+  if (!member->hides_status) {
+    member->metrics_due_us = G_MAXINT64; /* the quota changes only with a restart */
+    return;
+  }
+  member->db_bytes = gauge(text, "etcd_mvcc_db_total_size_in_bytes");
+  member->db_used_bytes = gauge(text, "etcd_mvcc_db_total_size_in_use_in_bytes");
+  member->is_leader = gauge(text, "etcd_server_is_leader") != 0;
+  const char *version = strstr(text, "{server_version=\"");
+  if (version != NULL)
+    set_version(member, strchr(version, '"') + 1);
+}
+
+static void ask_metrics(Member *member) {
+  if (member->metrics != NULL || qfs_boottime_us() < member->metrics_due_us)
+    return;
+  const QfsEtcdConfig *config = &member->shared->config->etcd;
+  g_autofree char *url = g_strdup_printf("%s://%s/metrics", dialer_scheme(member->dialer),
+                                         dialer_authority(member->dialer));
+  CURL *easy = http_prepare(url, config->cacert);
+  curl_easy_setopt(easy, CURLOPT_SSLCERT, config->cert);
+  curl_easy_setopt(easy, CURLOPT_SSLKEY, config->key);
+  curl_easy_setopt(easy, CURLOPT_PROXY, "");
+  curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
+  member->metrics_due_us = qfs_boottime_us() + METRICS_US;
+  member->metrics = http_start(member->shared->http, easy, NULL, on_metrics, member);
+}
+
+/* ---- probes ---- */
+
+static void conclude(Member *member, MemberState state, const char *fault) {
+  member->probe = NULL;
+  member->silent_ms = member->overtaken = 0;
+  member->state = state;
+  g_free(member->fault);
+  member->fault = g_strdup(fault);
+  if (state == MEMBER_UP)
+    member->answer_us = qfs_boottime_us() - member->probed_us;
+  member->shared->on_probed(state == MEMBER_UP, member->shared->user_data);
+}
+
+static void conclude_failure(Member *member, const GrpcResult *result) {
+  if (result->code == GRPC_PERMISSION_DENIED) {
+    g_autofree char *fault = g_strdup_printf(
+        "permission denied: the user has no right to the prefix %s", member->shared->prefix);
+    conclude(member, MEMBER_DENIES, fault);
+  } else if (strstr(result->reason, "authentication failed") != NULL) {
+    conclude(member, MEMBER_DENIES, "wrong user name or password");
+  } else if (member->shared->password == NULL && rpc_wants_login(result)) {
+    conclude(member, MEMBER_DENIES, "it wants a login (see user=, or cert= and key=)");
+  } else {
+    conclude(member, MEMBER_DOWN, result->code == GRPC_OK ? ETCD_MALFORMED : result->reason);
+  }
+}
+
+static void on_status(const GrpcResult *result, gpointer data) {
+  Member *member = data;
+  RPC_AUTO Pb__StatusResponse *status = rpc_unpack(&pb__status_response__descriptor, result);
+  if (strstr(result->reason, "permission denied") != NULL) {
+    member->hides_status = TRUE;
+    member->metrics_due_us = 0;
+    probe(member);
+    return;
+  }
+  if (status == NULL || status->header == NULL) {
+    conclude_failure(member, result);
+    return;
+  }
+  set_version(member, status->version);
+  member->term = status->header->raft_term;
+  member->is_leader = status->leader == status->header->member_id;
+  member->db_bytes = status->db_size;
+  member->db_used_bytes = status->db_size_in_use;
+  member->is_full = FALSE;
+  for (gsize i = 0; i < status->n_errors; i++)
+    member->is_full |= strstr(status->errors[i], "NOSPACE") != NULL;
+  if (status->db_size_quota > 0)
+    member->quota_bytes = status->db_size_quota;
+  else
+    ask_metrics(member);
+  conclude(member, MEMBER_UP, NULL);
+}
+
+/* Why the member does not have the store that this host knows; NULL: it has. */
+static const char *find_difference(const Member *member, const Pb__RangeResponse *range) {
+  const MemberShared *shared = member->shared;
+  if (range->header->cluster_id != shared->cluster_id)
+    return "it belongs to another cluster";
+  if (shared->format != NULL) {
+    const ProtobufCBinaryData value =
+        range->n_kvs == 1 ? range->kvs[0]->value : (ProtobufCBinaryData){0};
+    g_autoptr(GBytes) format = g_bytes_new(value.data, value.len);
+    if (!g_bytes_equal(format, shared->format))
+      return "it does not have this store any more";
+  }
+  return range->header->revision < member->probed_revision ? "its revision went back" : NULL;
+}
+
+static void on_format(const GrpcResult *result, gpointer data) {
+  Member *member = data;
+  RPC_AUTO Pb__RangeResponse *range = rpc_unpack(&pb__range_response__descriptor, result);
+  if (range == NULL || range->header == NULL) {
+    conclude_failure(member, result);
+    return;
+  }
+  if (member->shared->cluster_id == 0)
+    member->shared->cluster_id = range->header->cluster_id;
+  const char *difference = find_difference(member, range);
+  member->is_verified = difference == NULL;
+  if (difference != NULL) {
+    conclude(member, member->state >= MEMBER_SUSPECT ? MEMBER_STRANGER : MEMBER_SUSPECT,
+             difference);
+  } else if (!member->hides_status) {
+    probe(member);
+  } else {
+    if (member->term != range->header->raft_term)
+      member->metrics_due_us = 0; /* they tell who leads now */
+    member->term = range->header->raft_term;
+    ask_metrics(member);
+    conclude(member, MEMBER_UP, NULL);
+  }
+}
+
+static void reconnect(Member *member) {
+  if (member->state == MEMBER_UP) {
+    member->state = MEMBER_DOWN;
+    member->fault = g_strdup(grpc_channel_fault(member->channel));
+  }
+  member->is_verified = member->hides_status = FALSE;
+  member->metrics_due_us = 0;
+  login_forget(member->login);
+  grpc_channel_open(member->channel);
+}
+
+static void probe(Member *member) {
+  if (grpc_channel_fault(member->channel) != NULL)
+    reconnect(member);
+  GrpcRequest request;
+  if (member->is_verified && !member->hides_status) {
+    request = (GrpcRequest){ETCD_METHOD("Maintenance/Status"), g_bytes_new(NULL, 0), FALSE,
+                            on_status, member};
+  } else {
+    g_autoptr(EtcdTxn) txn = etcd_txn_new();
+    etcd_get(txn->then, ETCD_FORMAT_KEY, NULL);
+    request = (GrpcRequest){ETCD_METHOD("KV/Range"), rpc_pack_txn(member->shared->prefix, txn),
+                            FALSE, on_format, member};
+  }
+  member->probed_us = qfs_boottime_us();
+  member->probed_revision = member->shared->revision;
+  member->probe = login_call(member->login, &request);
+  g_bytes_unref(request.message);
+}
+
+void member_tick(Member *member, guint tick_ms, gboolean hurry) {
+  const guint64 received = grpc_channel_received(member->channel);
+  if (member->probe == NULL) {
+    /* A password costs the member much time to check. */
+    const gint64 period_us = hurry && member->state != MEMBER_DENIES ? HURRIED_PROBE_US : PROBE_US;
+    if (qfs_boottime_us() - member->probed_us >= period_us)
+      probe(member);
+  } else if (received != member->received) {
+    member->silent_ms = member->overtaken = 0;
+  } else {
+    member->silent_ms += tick_ms;
+    if (member->silent_ms >= MAX(member->shared->config->timeout_ms, RECONNECT_MS_MIN))
+      grpc_channel_close(member->channel, NO_ANSWER);
+  }
+  member->received = received;
+}
+
+void member_overtake(Member *member) {
+  if (member->probe != NULL)
+    member->overtaken++;
+}
+
+const char *member_fault(const Member *member) {
+  if (member->state != MEMBER_UP)
+    return member->fault;
+  if (member->silent_ms >= SILENT_MS && member->overtaken >= SILENT_OVERTAKEN)
+    return NO_ANSWER;
+  return grpc_channel_fault(member->channel);
+}
+
+Member *member_new(MemberShared *shared, const char *endpoint, GError **error) {
+  Dialer *dialer = dialer_new(endpoint, &shared->config->etcd, error);
+  if (dialer == NULL)
+    return NULL;
+  Member *member = g_new(Member, 1);
+  *member = (Member){.shared = shared,
+                     .endpoint = endpoint,
+                     .dialer = dialer,
+                     .channel = grpc_channel_new(dialer),
+                     .fault = g_strdup(NO_ANSWER)};
+  member->login = login_new(member->channel, shared->config->etcd.user, shared->password);
+  probe(member);
+  return member;
+}
+
+void member_free(Member *member) {
+  g_clear_pointer(&member->probe, login_cancel);
+  g_clear_pointer(&member->metrics, http_cancel);
+  login_free(member->login);
+  grpc_channel_free(member->channel);
+  dialer_free(member->dialer);
+  g_free(member->fault);
+  g_free(member->version);
+  g_free(member);
+}

@@ -1,0 +1,195 @@
+/* members.c - see members.h. */
+#include "cluster/etcd/client/members.h"
+
+#include <stdio.h>
+
+#define LATE_PROBE_MS 200
+#define QUORUM_MS_MIN 2000 /* more than the time between two probes */
+
+#define FOR_EACH_MEMBER(member, members)                                                           \
+  for (Member **next = (Member **)(members)->all->pdata, *member; (member = *next) != NULL; next++)
+
+static gboolean is_usable(const Members *members, const Member *member) {
+  return member != NULL && members->loss == NULL && member_fault(member) == NULL &&
+         member->term == members->term;
+}
+
+Member *members_choose(Members *members) {
+  guint64 term = 0;
+  FOR_EACH_MEMBER(member, members) {
+    if (member_fault(member) == NULL)
+      term = MAX(term, member->term);
+  }
+  members->term = term;
+  Member *best = is_usable(members, members->chosen) ? members->chosen : NULL;
+  const gboolean has_failed = best == NULL && members->chosen != NULL;
+  FOR_EACH_MEMBER(member, members) {
+    if (is_usable(members, member) && (best == NULL || (member->is_leader && !best->is_leader)))
+      best = member;
+  }
+  if (best != NULL) {
+    members->chosen = best;
+    members->failovers += has_failed;
+  }
+  return best;
+}
+
+guint members_count(const Members *members, MemberState state) {
+  guint count = 0;
+  FOR_EACH_MEMBER(member, members) {
+    count += member->state == state;
+  }
+  return count;
+}
+
+char *members_explain(const Members *members) {
+  if (members->loss != NULL)
+    return g_strdup(members->loss);
+  GString *text = g_string_new("etcd at ");
+  const char *last = NULL;
+  FOR_EACH_MEMBER(member, members) {
+    const char *fault = member_fault(member);
+    if (fault == NULL)
+      continue;
+    if (last != NULL && g_str_equal(last, fault))
+      g_string_append(text, ", ");
+    else if (last != NULL)
+      g_string_append_printf(text, ": %s; ", last);
+    g_string_append(text, member->endpoint);
+    last = fault;
+  }
+  if (last == NULL)
+    g_string_assign(text, "etcd does not answer in time");
+  else
+    g_string_append_printf(text, ": %s", last);
+  return g_string_free(text, FALSE);
+}
+
+/* The store is lost when only strangers are left. That is final: a restored cluster reaches the
+ * revisions that this host knows again, with other changes. */
+static void look_for_loss(Members *members) {
+  const Member *stranger = NULL;
+  FOR_EACH_MEMBER(member, members) {
+    if (member->state == MEMBER_STRANGER)
+      stranger = member;
+    else if (grpc_channel_received(member->channel) > 0)
+      return;
+  }
+  if (stranger != NULL && members->loss == NULL && members->shared.format != NULL)
+    members->loss = g_strdup_printf(
+        "etcd was wiped or restored from a snapshot (%s: %s): unmount, and mount again",
+        stranger->endpoint, stranger->fault);
+}
+
+static void on_probed(gboolean is_up, gpointer data) {
+  Members *members = data;
+  if (!is_up) {
+    look_for_loss(members);
+    return;
+  }
+  members->answered_us = qfs_boottime_us();
+  FOR_EACH_MEMBER(member, members) {
+    member_overtake(member);
+  }
+}
+
+void members_tick(Members *members, guint tick_ms, gboolean hurry) {
+  if (members->loss != NULL)
+    return;
+  const Member *chosen = members_choose(members);
+  hurry |= chosen == NULL || chosen->silent_ms >= LATE_PROBE_MS;
+  FOR_EACH_MEMBER(member, members) {
+    member_tick(member, tick_ms, hurry);
+  }
+}
+
+gboolean members_are_tight(const Members *members) {
+  const Member *member = members->chosen;
+  return member != NULL && member->quota_bytes > 0 &&
+         member->db_used_bytes > member->quota_bytes / 2;
+}
+
+static gboolean has_known_bugs(const char *version) {
+  guint major, minor, patch;
+  return version != NULL && sscanf(version, "%5u.%5u.%5u", &major, &minor, &patch) == 3 &&
+         major == 3 && (minor < 5 || (minor == 5 && patch < 28) || (minor == 6 && patch < 9));
+}
+
+void members_status(const Members *members, QfsEngineStatus *status) {
+  QfsSharedStatus *shared = status->shared;
+  gboolean has_usable = FALSE;
+  FOR_EACH_MEMBER(member, members) {
+    const gboolean usable = is_usable(members, member);
+    const QfsMemberStatus one = {.endpoint = g_strdup(member->endpoint),
+                                 .version = g_strdup(member->version),
+                                 .fault = g_strdup(member_fault(member)),
+                                 .is_leader = usable && member->is_leader,
+                                 .is_in_use = usable && member == members->chosen,
+                                 .answer_us = member->answer_us};
+    g_array_append_val(shared->members, one);
+    has_usable |= usable;
+    if (shared->warning == NULL && has_known_bugs(member->version))
+      shared->warning = g_strdup_printf("etcd %s can answer with stale data after a member was "
+                                        "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
+                                        member->version);
+  }
+  if (members->chosen != NULL) {
+    shared->db_bytes = members->chosen->db_bytes;
+    shared->db_used_bytes = members->chosen->db_used_bytes;
+    shared->quota_bytes = members->chosen->quota_bytes;
+    shared->is_full = members->chosen->is_full;
+  }
+  shared->failovers = members->failovers;
+  /* A usable member that has not answered for long means that this process was paused. */
+  const gint64 unanswered_ms = (qfs_boottime_us() - members->answered_us) / 1000;
+  if (members->loss != NULL ||
+      (!has_usable && unanswered_ms > MAX(members->shared.config->timeout_ms, QUORUM_MS_MIN))) {
+    status->quorum = FALSE;
+    g_free(shared->last_fault);
+    shared->last_fault = members_explain(members);
+  }
+}
+
+static char *read_password(const QfsEtcdConfig *config, GError **error) {
+  if (config->password_file != NULL)
+    return login_read_secret("password_file", config->password_file, error);
+  const char *password = g_getenv("QUORUMFS_ETCD_PASSWORD");
+  if (password == NULL)
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+                "user= needs a password: give password_file=, or set QUORUMFS_ETCD_PASSWORD");
+  return g_strdup(password);
+}
+
+Members *members_new(const QfsEngineConfig *config, Http *http, GError **error) {
+  const QfsEtcdConfig *etcd = &config->etcd;
+  char *password = NULL;
+  if (etcd->user != NULL && (password = read_password(etcd, error)) == NULL)
+    return NULL;
+  Members *members = g_new0(Members, 1);
+  members->shared = (MemberShared){
+      .config = config,
+      .prefix = g_strconcat(etcd->prefix, g_str_has_suffix(etcd->prefix, "/") ? "" : "/", NULL),
+      .password = password,
+      .http = http,
+      .on_probed = on_probed,
+      .user_data = members};
+  members->all = g_ptr_array_new_null_terminated(1, (GDestroyNotify)member_free, TRUE);
+  for (char **endpoint = etcd->endpoints; *endpoint != NULL; endpoint++) {
+    Member *member = member_new(&members->shared, *endpoint, error);
+    if (member == NULL) {
+      members_free(members);
+      return NULL;
+    }
+    g_ptr_array_add(members->all, member);
+  }
+  return members;
+}
+
+void members_free(Members *members) {
+  g_ptr_array_unref(members->all);
+  g_free(members->shared.prefix);
+  g_free(members->shared.password);
+  g_bytes_unref(members->shared.format);
+  g_free(members->loss);
+  g_free(members);
+}

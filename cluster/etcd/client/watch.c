@@ -1,0 +1,100 @@
+/* watch.c - see watch.h. etcd never splits a revision over two responses unless it is asked to. */
+#include "cluster/etcd/client/watch.h"
+
+#include "cluster/etcd/client/rpc.h"
+
+void watch_stop(Watch *watch) {
+  g_clear_pointer(&watch->stream, login_cancel);
+  watch->func = NULL;
+  watch->generation++;
+}
+
+static void end_watch(Watch *watch, EtcdOutcome outcome) {
+  const EtcdWatchFunc func = watch->func;
+  watch_stop(watch);
+  func(outcome, NULL, watch->user_data);
+}
+
+static EtcdOutcome add_event(GArray *rows, const char *prefix, const Pb__Event *event) {
+  EtcdRow *row = rpc_add_row(rows, prefix, event->kv);
+  if (row == NULL)
+    return ETCD_UNKNOWN;
+  if (event->is_delete)
+    g_clear_pointer(&row->value, g_bytes_unref);
+  if (event->prev_kv != NULL)
+    row->before = g_bytes_new(event->prev_kv->value.data, event->prev_kv->value.len);
+  else if (event->is_delete || row->version > 1)
+    return ETCD_COMPACTED; /* etcd leaves a compacted prev_kv out, and does not say so */
+  return ETCD_OK;
+}
+
+static gint64 revision_of(const Pb__Event *event) {
+  return event->kv != NULL ? event->kv->mod_revision : G_MAXINT64;
+}
+
+static void deliver_revision(Watch *watch, Pb__Event **events, gsize count) {
+  MemberShared *shared = &watch->members->shared;
+  const gint64 revision = revision_of(events[0]);
+  if (revision < watch->next_revision)
+    return;
+  g_autoptr(GArray) rows = etcd_rows_new();
+  for (gsize i = 0; i < count; i++) {
+    const EtcdOutcome outcome = add_event(rows, shared->prefix, events[i]);
+    if (outcome != ETCD_OK) {
+      end_watch(watch, outcome);
+      return;
+    }
+  }
+  watch->next_revision = revision + 1;
+  shared->revision = MAX(shared->revision, revision);
+  watch->func(ETCD_OK, rows, watch->user_data);
+}
+
+static void deliver(Watch *watch, Pb__Event **events, gsize count) {
+  const guint generation = watch->generation;
+  for (gsize first = 0, end = 0; first < count && watch->generation == generation; first = end) {
+    while (end < count && revision_of(events[end]) == revision_of(events[first]))
+      end++;
+    deliver_revision(watch, events + first, end - first);
+  }
+}
+
+static void on_result(const GrpcResult *result, gpointer data) {
+  Watch *watch = data;
+  RPC_AUTO Pb__WatchResponse *response = rpc_unpack(&pb__watch_response__descriptor, result);
+  if (result->code != GRPC_OK)
+    watch->stream = NULL;
+  if (response == NULL) {
+    end_watch(watch, ETCD_UNKNOWN);
+  } else if (response->compact_revision != 0) {
+    end_watch(watch, ETCD_COMPACTED);
+  } else if (response->canceled) {
+    login_forget(watch->member->login); /* this is how a watch learns that its token has expired */
+    end_watch(watch, ETCD_REFUSED);
+  } else {
+    deliver(watch, response->events, response->n_events);
+  }
+}
+
+void watch_start(Watch *watch, const char *key, const char *end, gint64 revision,
+                 EtcdWatchFunc func, gpointer user_data) {
+  watch_stop(watch);
+  watch->func = func;
+  watch->user_data = user_data;
+  watch->next_revision = revision;
+  watch->member = members_choose(watch->members);
+  if (watch->member == NULL)
+    return;
+  /* Begin one revision early. Before 3.5.16, a watch that begins at the very revision of a
+   * compaction misses its deletions, and is not told. */
+  g_autoptr(GBytes) message = rpc_pack_watch(watch->members->shared.prefix, key, end,
+                                             revision > 1 ? revision - 1 : revision);
+  watch->stream = login_call(watch->member->login, &(GrpcRequest){ETCD_METHOD("Watch/Watch"),
+                                                                  message, TRUE, on_result, watch});
+}
+
+void watch_tick(Watch *watch) {
+  if (watch->func != NULL &&
+      (watch->member == NULL || watch->member != members_choose(watch->members)))
+    end_watch(watch, ETCD_REFUSED);
+}

@@ -1,0 +1,371 @@
+/* engine_etcd.c - engine.h over etcd: one thread runs the host and its network.
+ *
+ * Other threads queue their requests. The engine's thread holds `state_lock` except while it polls
+ * or calls the engine's user. So `status` reads the live state from any thread, and waits neither
+ * for the network nor for a lock of the user.
+ */
+#include "cluster/etcd/host.h"
+#include "cluster/etcd/runtime/open_store.h"
+#include "cluster/etcd_module.h"
+
+#include <signal.h>
+
+typedef struct {
+  enum { JOB_SUBMIT, JOB_DISCARD, JOB_CLOSE } kind;
+  QfsRequest *request;
+  QfsObjectId object;
+  gint64 deadline_us; /* JOB_CLOSE */
+} Job;
+
+typedef struct {
+  QfsEngine engine;
+  GPtrArray *strings; /* of engine.config */
+  GThread *thread;
+  GMainContext *context;
+  GAsyncQueue *jobs;
+  GAsyncQueue *opened; /* gets one item when `error` tells how opening went */
+  GError *error;
+  gint is_lost; /* atomic: etcd was wiped or restored */
+
+  GMutex state_lock;
+  Network *network;
+  EtcdHost *host;
+  char *uuid;
+  GHashTable *dones;        /* QfsRequest at the host -> the user's `done` */
+  gint64 close_deadline_us; /* 0: the engine is not closing */
+
+  GRecMutex callback_lock; /* held while one of these runs; taken before state_lock */
+  QfsForeignFunc listener;
+  QfsChangeFunc watcher;
+  gpointer listener_data, watcher_data;
+} Runtime;
+
+/* Set on the engine's thread, for the callbacks that carry no data of ours. */
+static _Thread_local Runtime *this_runtime;
+
+/* ---- calls to the user ---- */
+
+static void on_foreign(const QfsForeignWrite *writes, guint n, gpointer data) {
+  Runtime *runtime = data;
+  g_mutex_unlock(&runtime->state_lock);
+  g_rec_mutex_lock(&runtime->callback_lock);
+  if (runtime->listener != NULL)
+    runtime->listener(writes, n, runtime->listener_data);
+  g_rec_mutex_unlock(&runtime->callback_lock);
+  g_mutex_lock(&runtime->state_lock);
+}
+
+static void on_change(const QfsChange *change, gpointer data) {
+  Runtime *runtime = data;
+  g_mutex_unlock(&runtime->state_lock);
+  g_rec_mutex_lock(&runtime->callback_lock);
+  if (runtime->watcher != NULL)
+    runtime->watcher(change, runtime->watcher_data);
+  g_rec_mutex_unlock(&runtime->callback_lock);
+  g_mutex_lock(&runtime->state_lock);
+}
+
+static void on_done(QfsRequest *request, gpointer user_data) {
+  Runtime *runtime = this_runtime;
+  request->done = (QfsRequestDone)g_hash_table_lookup(runtime->dones, request);
+  g_hash_table_remove(runtime->dones, request);
+  g_mutex_unlock(&runtime->state_lock);
+  request->done(request, user_data);
+  g_mutex_lock(&runtime->state_lock);
+}
+
+/* ---- the engine's thread ---- */
+
+static gboolean is_closing(const Runtime *runtime) {
+  return runtime->close_deadline_us != 0;
+}
+
+static void submit_to_host(Runtime *runtime, QfsRequest *request) {
+  g_hash_table_insert(runtime->dones, request, (gpointer)request->done);
+  request->done = on_done;
+  if (is_closing(runtime) || runtime->is_lost) {
+    request->status = QFS_NO_QUORUM;
+    on_done(request, request->user_data);
+  } else {
+    etcd_host_submit(runtime->host, request);
+  }
+}
+
+static gboolean has_jobs(GSource *source) {
+  return g_async_queue_length(this_runtime->jobs) > 0;
+}
+
+static gboolean prepare_jobs(GSource *source, int *timeout_ms) {
+  return has_jobs(source);
+}
+
+/* Jobs that come meanwhile wait for the next turn, so that the sockets get theirs. */
+static gboolean run_jobs(GSource *source, GSourceFunc unused, gpointer user_data) {
+  Runtime *runtime = this_runtime;
+  for (int left = g_async_queue_length(runtime->jobs); left > 0; left--) {
+    g_autofree Job *job = g_async_queue_pop(runtime->jobs);
+    if (job->kind == JOB_SUBMIT)
+      submit_to_host(runtime, job->request);
+    else if (job->kind == JOB_CLOSE)
+      runtime->close_deadline_us = job->deadline_us;
+    else if (!is_closing(runtime))
+      etcd_host_discard(runtime->host, job->object);
+  }
+  return G_SOURCE_CONTINUE;
+}
+
+static gboolean on_tick(gpointer data) {
+  Runtime *runtime = data;
+  if (runtime->network == NULL)
+    return G_SOURCE_CONTINUE;
+  const Members *members = runtime->network->members;
+  network_tick(runtime->network);
+  if (members->loss != NULL && !runtime->is_lost) {
+    g_atomic_int_set(&runtime->is_lost, TRUE);
+    g_message("%s", members->loss);
+    on_foreign(NULL, 0, runtime);
+  }
+  if (runtime->host != NULL && !is_closing(runtime))
+    etcd_host_tick(runtime->host, members_are_tight(members));
+  return G_SOURCE_CONTINUE;
+}
+
+static gint poll_unlocked(GPollFD *fds, guint count, gint timeout_ms) {
+  g_mutex_unlock(&this_runtime->state_lock);
+  const gint ready = g_poll(fds, count, timeout_ms);
+  const int saved = errno;
+  g_mutex_lock(&this_runtime->state_lock);
+  errno = saved;
+  return ready;
+}
+
+static void set_up_loop(Runtime *runtime) {
+  static GSourceFuncs funcs = {.prepare = prepare_jobs, .check = has_jobs, .dispatch = run_jobs};
+  g_autoptr(GSource) jobs = g_source_new(&funcs, sizeof(GSource));
+  g_autoptr(GSource) ticks = g_timeout_source_new(ETCD_TICK_MS);
+  g_source_set_callback(ticks, on_tick, runtime, NULL);
+  g_source_attach(jobs, runtime->context);
+  g_source_attach(ticks, runtime->context);
+  g_main_context_set_poll_func(runtime->context, poll_unlocked);
+}
+
+static QfsEngineStatus *status_locked(Runtime *runtime) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  status->shared = qfs_shared_status_new();
+  g_strlcpy(status->store, runtime->uuid, sizeof status->store);
+  etcd_host_status(runtime->host, status);
+  network_status(runtime->network, status);
+  return status;
+}
+
+static gboolean join_store(Runtime *runtime, GError **error) {
+  const QfsEngineConfig *config = &runtime->engine.config;
+  runtime->host = etcd_host_new(&runtime->network->env, config, on_foreign, on_change, runtime);
+  on_tick(runtime);
+  const gint64 deadline_us = qfs_boottime_us() + 2 * etcd_open_patience_us(config);
+  while (!etcd_host_is_ready(runtime->host) && network_turn(deadline_us))
+    continue;
+  if (etcd_host_is_ready(runtime->host))
+    return TRUE;
+  QfsEngineStatus *status = status_locked(runtime);
+  const char *fault = status->shared->last_fault;
+  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot join the store: %s",
+              fault != NULL ? fault : "etcd does not answer in time");
+  qfs_engine_status_free(status);
+  return FALSE;
+}
+
+static gboolean start(Runtime *runtime, GError **error) {
+  g_autoptr(GError) failure = NULL;
+  runtime->network = network_new(&runtime->engine.config, &failure);
+  if (runtime->network == NULL) {
+    g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, failure->message);
+    return FALSE;
+  }
+  runtime->uuid = etcd_open_store(runtime->network, error);
+  return runtime->uuid != NULL && join_store(runtime, error);
+}
+
+static void leave_store(Runtime *runtime) {
+  watch_stop(&runtime->network->watch);
+  etcd_host_close(runtime->host);
+  while (runtime->network->calls.under_way.length > 0 && network_turn(runtime->close_deadline_us))
+    continue;
+  network_abort(runtime->network);
+  while (has_jobs(NULL))
+    run_jobs(NULL, NULL, NULL);
+  g_clear_pointer(&runtime->host, etcd_host_free);
+}
+
+static gpointer run_thread(gpointer data) {
+  Runtime *runtime = this_runtime = data;
+  g_main_context_push_thread_default(runtime->context);
+  g_mutex_lock(&runtime->state_lock);
+  set_up_loop(runtime);
+  start(runtime, &runtime->error);
+  g_async_queue_push(runtime->opened, runtime);
+  while (!is_closing(runtime))
+    network_turn(G_MAXINT64);
+  if (runtime->host != NULL)
+    leave_store(runtime);
+  g_clear_pointer(&runtime->network, network_free);
+  g_mutex_unlock(&runtime->state_lock);
+  g_main_context_pop_thread_default(runtime->context);
+  return NULL;
+}
+
+/* ---- QfsEngineOps ---- */
+
+static Runtime *runtime_of(QfsEngine *engine) {
+  return (Runtime *)engine;
+}
+
+static void enqueue(Runtime *runtime, Job job) {
+  g_async_queue_push(runtime->jobs, g_memdup2(&job, sizeof job));
+  if (this_runtime != runtime)
+    g_main_context_wakeup(runtime->context);
+}
+
+static void op_submit(QfsEngine *engine, QfsRequest *request) {
+  enqueue(runtime_of(engine), (Job){.kind = JOB_SUBMIT, .request = request});
+}
+
+static void op_discard(QfsEngine *engine, QfsObjectId object) {
+  enqueue(runtime_of(engine), (Job){.kind = JOB_DISCARD, .object = object});
+}
+
+static QfsEngineStatus *op_status(QfsEngine *engine) {
+  Runtime *runtime = runtime_of(engine);
+  g_mutex_lock(&runtime->state_lock);
+  QfsEngineStatus *status = status_locked(runtime);
+  g_mutex_unlock(&runtime->state_lock);
+  return status;
+}
+
+static void op_pin(QfsEngine *engine, QfsObjectId object) {
+  etcd_host_pin(runtime_of(engine)->host, object);
+}
+
+static void op_unpin(QfsEngine *engine, QfsObjectId object) {
+  etcd_host_unpin(runtime_of(engine)->host, object);
+}
+
+static void op_watch(QfsEngine *engine, QfsChangeFunc func, gpointer user_data) {
+  Runtime *runtime = runtime_of(engine);
+  g_rec_mutex_lock(&runtime->callback_lock);
+  runtime->watcher = func;
+  runtime->watcher_data = user_data;
+  g_rec_mutex_unlock(&runtime->callback_lock);
+}
+
+static void op_listen(QfsEngine *engine, QfsForeignFunc func, gpointer user_data) {
+  Runtime *runtime = runtime_of(engine);
+  g_rec_mutex_lock(&runtime->callback_lock);
+  runtime->listener = func;
+  runtime->listener_data = user_data;
+  g_rec_mutex_unlock(&runtime->callback_lock);
+}
+
+/* The listener and `current_us` tell what is valid. */
+static guint64 op_validity(QfsEngine *engine) {
+  return 1;
+}
+
+static guint64 op_number(QfsEngine *engine) {
+  return etcd_host_number(runtime_of(engine)->host);
+}
+
+static gint64 op_current_us(QfsEngine *engine, const char *key, gint64 since_us) {
+  Runtime *runtime = runtime_of(engine);
+  if (g_atomic_int_get(&runtime->is_lost))
+    return -1;
+  return etcd_host_current_us(runtime->host, key, since_us);
+}
+
+static gboolean op_has_lost_lock(QfsEngine *engine, guint64 number) {
+  return etcd_host_has_lost_lock(runtime_of(engine)->host, number);
+}
+
+static gboolean op_close(QfsEngine *engine, guint timeout_ms) {
+  Runtime *runtime = runtime_of(engine);
+  enqueue(runtime,
+          (Job){.kind = JOB_CLOSE, .deadline_us = qfs_boottime_us() + (gint64)timeout_ms * 1000});
+  g_thread_join(runtime->thread);
+  g_main_context_unref(runtime->context);
+  g_async_queue_unref(runtime->jobs);
+  g_async_queue_unref(runtime->opened);
+  g_hash_table_unref(runtime->dones);
+  g_mutex_clear(&runtime->state_lock);
+  g_rec_mutex_clear(&runtime->callback_lock);
+  g_strfreev(engine->config.etcd.endpoints);
+  g_ptr_array_unref(runtime->strings);
+  g_free(runtime->uuid);
+  g_free(runtime);
+  return TRUE;
+}
+
+static const QfsEngineOps ops = {
+    .submit = op_submit,
+    .status = op_status,
+    .pin = op_pin,
+    .unpin = op_unpin,
+    .discard = op_discard,
+    .watch = op_watch,
+    .validity = op_validity,
+    .number = op_number,
+    .close = op_close,
+    .listen = op_listen,
+    .current_us = op_current_us,
+    .has_lost_lock = op_has_lost_lock,
+};
+
+/* ---- opening ---- */
+
+static void copy_config(Runtime *runtime, const QfsEngineConfig *config) {
+  QfsEngineConfig *copy = &runtime->engine.config;
+  QfsEtcdConfig *etcd = &copy->etcd;
+  *copy = *config;
+  memset(copy->node_dirs, 0, sizeof copy->node_dirs);
+  etcd->endpoints = g_strdupv(etcd->endpoints);
+  char **const strings[] = {
+      &copy->store,         &etcd->prefix,        &etcd->cacert,          &etcd->cert,
+      &etcd->key,           &etcd->user,          &etcd->password_file,   &etcd->chunks,
+      &etcd->chunks_region, &etcd->chunks_cacert, &etcd->chunks_key_file, &etcd->host_name};
+  runtime->strings = g_ptr_array_new_with_free_func(g_free);
+  for (guint i = 0; i < G_N_ELEMENTS(strings); i++) {
+    *strings[i] = g_strdup(*strings[i]);
+    g_ptr_array_add(runtime->strings, *strings[i]);
+  }
+}
+
+/* Signals are for the threads of the program. Those that report a crash stay. */
+static void start_thread(Runtime *runtime) {
+  sigset_t blocked, before;
+  sigfillset(&blocked);
+  sigdelset(&blocked, SIGSEGV);
+  sigdelset(&blocked, SIGBUS);
+  pthread_sigmask(SIG_BLOCK, &blocked, &before);
+  runtime->thread = g_thread_new("qfs-etcd", run_thread, runtime);
+  pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+static QfsEngine *open_engine(const QfsEngineConfig *config, GError **error) {
+  Runtime *runtime = g_new0(Runtime, 1);
+  runtime->engine.ops = &ops;
+  copy_config(runtime, config);
+  runtime->context = g_main_context_new();
+  runtime->jobs = g_async_queue_new();
+  runtime->opened = g_async_queue_new();
+  runtime->dones = g_hash_table_new(NULL, NULL);
+  g_mutex_init(&runtime->state_lock);
+  g_rec_mutex_init(&runtime->callback_lock);
+  start_thread(runtime);
+  g_async_queue_pop(runtime->opened);
+  if (runtime->error == NULL)
+    return &runtime->engine;
+  g_propagate_error(error, runtime->error);
+  op_close(&runtime->engine, config->timeout_ms);
+  return NULL;
+}
+
+const QfsEtcdModule qfs_etcd_module = {qfs_etcd_build, open_engine};

@@ -1,0 +1,131 @@
+/* network.c - see network.h. */
+#include "cluster/etcd/runtime/network.h"
+
+#include "cluster/etcd/host.h"
+
+#include <time.h>
+
+static Network *network_of(EtcdEnv *env) {
+  return (Network *)env;
+}
+
+static gint64 env_now_us(EtcdEnv *env) {
+  return qfs_boottime_us();
+}
+
+static gint64 env_wall_ns(EtcdEnv *env) {
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  return (gint64)now.tv_sec * 1000000000 + now.tv_nsec;
+}
+
+static void env_txn(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data) {
+  calls_txn(&network_of(env)->calls, txn, done, user_data);
+  etcd_txn_free(txn);
+}
+
+static void env_watch(EtcdEnv *env, const char *key, const char *end, gint64 revision,
+                      EtcdWatchFunc func, gpointer user_data) {
+  watch_start(&network_of(env)->watch, key, end, revision, func, user_data);
+}
+
+static void env_grant(EtcdEnv *env, guint ttl_s, EtcdDone done, gpointer user_data) {
+  calls_grant(&network_of(env)->calls, ttl_s, done, user_data);
+}
+
+static void env_renew(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer user_data) {
+  calls_renew(&network_of(env)->calls, lease, done, user_data);
+}
+
+static void env_revoke(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer user_data) {
+  calls_revoke(&network_of(env)->calls, lease, done, user_data);
+}
+
+static void env_compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer user_data) {
+  calls_compact(&network_of(env)->calls, revision, done, user_data);
+}
+
+static void env_piece_put(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
+                          gpointer user_data) {
+  bucket_put(network_of(env)->bucket, name, data, done, user_data);
+}
+
+static void env_piece_get(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
+                          gpointer user_data) {
+  bucket_get(network_of(env)->bucket, name, offset, length, done, user_data);
+}
+
+static void env_piece_delete(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data) {
+  bucket_delete(network_of(env)->bucket, name, done, user_data);
+}
+
+static void env_piece_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
+                           gpointer user_data) {
+  bucket_list(network_of(env)->bucket, prefix, after, done, user_data);
+}
+
+static gboolean add_bucket(Network *network, const QfsEngineConfig *config, GError **error) {
+  network->env.piece_put = env_piece_put;
+  network->env.piece_get = env_piece_get;
+  network->env.piece_delete = env_piece_delete;
+  network->env.piece_list = env_piece_list;
+  network->bucket = bucket_new(config, network->http, error);
+  return network->bucket != NULL;
+}
+
+Network *network_new(const QfsEngineConfig *config, GError **error) {
+  Network *network = g_new0(Network, 1);
+  network->env = (EtcdEnv){.now_us = env_now_us,
+                           .wall_ns = env_wall_ns,
+                           .txn = env_txn,
+                           .watch = env_watch,
+                           .grant = env_grant,
+                           .renew = env_renew,
+                           .revoke = env_revoke,
+                           .compact = env_compact};
+  network->http = http_new(config->timeout_ms);
+  if (config->etcd.chunks == NULL || add_bucket(network, config, error))
+    network->members = members_new(config, network->http, error);
+  network->calls.members = network->watch.members = network->members;
+  if (network->members == NULL)
+    g_clear_pointer(&network, network_free);
+  return network;
+}
+
+void network_abort(Network *network) {
+  watch_stop(&network->watch);
+  calls_abort(&network->calls);
+  g_clear_pointer(&network->bucket, bucket_free);
+}
+
+void network_free(Network *network) {
+  network_abort(network);
+  g_clear_pointer(&network->members, members_free);
+  http_free(network->http);
+  g_free(network);
+  dialer_drain();
+}
+
+void network_tick(Network *network) {
+  members_tick(network->members, ETCD_TICK_MS, calls_are_late(&network->calls));
+  watch_tick(&network->watch);
+  calls_tick(&network->calls);
+  if (network->bucket != NULL)
+    bucket_tick(network->bucket);
+}
+
+void network_status(const Network *network, QfsEngineStatus *status) {
+  members_status(network->members, status);
+  status->shared->requests = network->calls.requests;
+  status->shared->read_us = network->calls.read_us;
+  status->shared->write_us = network->calls.write_us;
+  if (network->bucket != NULL)
+    bucket_status(network->bucket, status->shared);
+}
+
+gboolean network_turn(gint64 deadline_us) {
+  if (qfs_boottime_us() >= deadline_us)
+    return FALSE;
+  g_main_context_iteration(g_main_context_get_thread_default(), TRUE);
+  return TRUE;
+}

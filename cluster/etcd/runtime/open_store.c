@@ -1,0 +1,256 @@
+/* open_store.c - see open_store.h. */
+#include "cluster/etcd/runtime/open_store.h"
+
+#define FORMAT_HEAD "quorumfs 1 "
+#define BUCKET_KEY "bucket"
+#define PATIENCE_MS_MIN 5000
+#define STRAGGLER_US G_USEC_PER_SEC /* the wait for other members when one is usable */
+
+#define REFUSE(error, ...)                                                                         \
+  (g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, __VA_ARGS__), FALSE)
+
+typedef struct {
+  Network *network;
+  const char *prefix;
+  gint64 patience_us;
+  /* the last reply */
+  gboolean has_reply;
+  EtcdOutcome outcome;
+  char *reason;
+  /* what the last transaction found; NULL: nothing */
+  char *format, *bucket_id, *first_key;
+} Opening;
+
+gint64 etcd_open_patience_us(const QfsEngineConfig *config) {
+  return (gint64)MAX(config->timeout_ms, PATIENCE_MS_MIN) * 1000;
+}
+
+/* ---- the members ---- */
+
+static gboolean has_open_question(const Members *members) {
+  for (guint i = 0; i < members->all->len; i++) {
+    const Member *member = members->all->pdata[i];
+    if (member->state == MEMBER_NEW || member->metrics != NULL)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* A member that is connected and has no leader may get one soon. */
+static gboolean has_hope(const Members *members) {
+  for (guint i = 0; i < members->all->len; i++) {
+    const Member *member = members->all->pdata[i];
+    if (member->state == MEMBER_DOWN && grpc_channel_received(member->channel) > 0)
+      return TRUE;
+  }
+  return has_open_question(members);
+}
+
+static gboolean reach_cluster(Opening *opening, GError **error) {
+  Members *members = opening->network->members;
+  gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
+  while (members_count(members, MEMBER_UP) == 0 && has_hope(members) && network_turn(deadline_us))
+    continue;
+  deadline_us = MIN(deadline_us, qfs_boottime_us() + STRAGGLER_US);
+  while (has_open_question(members) && network_turn(deadline_us))
+    continue;
+  g_autofree char *faults = members_explain(members);
+  if (members_count(members, MEMBER_SUSPECT) + members_count(members, MEMBER_STRANGER) > 0)
+    return REFUSE(error, "the endpoints are of different clusters: %s", faults);
+  if (members->chosen == NULL && members_choose(members) == NULL)
+    return REFUSE(error, "cannot use %s", faults);
+  return TRUE;
+}
+
+/* ---- requests, one at a time ---- */
+
+static void set_text(char **text, char *value) {
+  g_free(*text);
+  *text = value;
+}
+
+static char *first_value(const GArray *rows) {
+  if (rows->len == 0)
+    return NULL;
+  gsize size;
+  const char *data = g_bytes_get_data(g_array_index(rows, EtcdRow, 0).value, &size);
+  return g_strndup(size > 0 ? data : "", size);
+}
+
+static void add_reads(GArray *ops) {
+  etcd_get(ops, ETCD_FORMAT_KEY, NULL);
+  etcd_get(ops, BUCKET_KEY, NULL);
+  EtcdOp *any = etcd_get(ops, "", "");
+  any->limit = 1;
+  any->keys_only = TRUE;
+}
+
+static void on_reply(const EtcdReply *reply, gpointer data) {
+  Opening *opening = data;
+  opening->has_reply = TRUE;
+  opening->outcome = reply->outcome;
+  set_text(&opening->reason, g_strdup(reply->reason));
+  if (reply->ranges == NULL || reply->ranges->len == 0)
+    return;
+  const GArray *any = reply->ranges->pdata[2];
+  set_text(&opening->format, first_value(reply->ranges->pdata[0]));
+  set_text(&opening->bucket_id, first_value(reply->ranges->pdata[1]));
+  set_text(&opening->first_key,
+           any->len > 0 ? g_strescape(g_array_index(any, EtcdRow, 0).key, NULL) : NULL);
+}
+
+static gboolean await_reply(Opening *opening) {
+  for (opening->has_reply = FALSE; !opening->has_reply;)
+    network_turn(G_MAXINT64);
+  return opening->outcome == ETCD_OK;
+}
+
+/* `txn` must be safe to repeat. */
+static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
+  const gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
+  do {
+    calls_txn(&opening->network->calls, txn, on_reply, opening);
+    if (await_reply(opening))
+      return TRUE;
+    if (strstr(opening->reason, "permission denied") != NULL)
+      return REFUSE(
+          error, "permission denied: etcd's user needs the right to read and write the prefix %s",
+          opening->prefix);
+  } while ((opening->outcome == ETCD_REFUSED || opening->outcome == ETCD_UNKNOWN) &&
+           network_turn(deadline_us));
+  g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, opening->reason);
+  return FALSE;
+}
+
+/* ---- the store ---- */
+
+/* etcd checks the rights for both branches, and this one never runs. */
+static gboolean check_right_to_write(Opening *opening, GError **error) {
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_delete(txn->otherwise, "unused", NULL);
+  if (!run(opening, txn, error) && opening->outcome != ETCD_NO_SPACE)
+    return FALSE;
+  g_clear_error(error);
+  return TRUE;
+}
+
+static gboolean check_format(const Opening *opening, GError **error) {
+  const char *format = opening->format;
+  if (opening->first_key == NULL)
+    return TRUE;
+  if (format == NULL || !g_str_has_prefix(format, "quorumfs "))
+    return REFUSE(error,
+                  "the prefix %s has keys that are not of a quorumfs store, such as %s%.80s: "
+                  "choose another prefix=",
+                  opening->prefix, opening->prefix, opening->first_key);
+  if (!g_str_has_prefix(format, FORMAT_HEAD) ||
+      !g_uuid_string_is_valid(format + strlen(FORMAT_HEAD)))
+    return REFUSE(error,
+                  "the store at %s has another format than 1, which this version of quorumfs reads",
+                  opening->prefix);
+  return TRUE;
+}
+
+static gboolean read_store(Opening *opening, GError **error) {
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  add_reads(txn->then);
+  return run(opening, txn, error) && check_format(opening, error);
+}
+
+/* Sets `key` if [first, end) is empty. Of several mounts one wins, and all read its value. */
+static gboolean claim(Opening *opening, const char *key, const char *value, const char *first,
+                      const char *end, GError **error) {
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, first, end, 0);
+  etcd_put(txn->then, key, g_bytes_new(value, strlen(value)));
+  if (!run(opening, txn, error) || !read_store(opening, error))
+    return FALSE;
+  return opening->format != NULL ||
+         REFUSE(error, "the store at %s was just deleted", opening->prefix);
+}
+
+static gboolean ensure_store(Opening *opening, GError **error) {
+  if (opening->format != NULL)
+    return TRUE;
+  g_autofree char *uuid = g_uuid_string_random();
+  g_autofree char *format = g_strconcat(FORMAT_HEAD, uuid, NULL);
+  return claim(opening, ETCD_FORMAT_KEY, format, "", "", error);
+}
+
+/* ---- the bucket ---- */
+
+static char *marker_name(const char *id) {
+  return g_strconcat("marker-", id, NULL);
+}
+
+static gboolean await_bucket(Opening *opening, GError **error) {
+  if (await_reply(opening))
+    return TRUE;
+  if (opening->outcome == ETCD_NOT_FOUND)
+    return REFUSE(error,
+                  "the store at %s keeps its long values in another bucket or folder: give the "
+                  "same chunks= as on the other hosts",
+                  opening->prefix);
+  return REFUSE(error, "cannot use %s", opening->reason);
+}
+
+/* The marker comes first: a bucket that takes no objects must leave etcd unchanged. */
+static gboolean adopt_bucket(Opening *opening, GError **error) {
+  Bucket *bucket = opening->network->bucket;
+  g_autofree char *id = g_uuid_string_random();
+  g_autofree char *marker = marker_name(id);
+  g_autoptr(GBytes) content = g_bytes_new(opening->prefix, strlen(opening->prefix));
+  bucket_put(bucket, marker, content, on_reply, opening);
+  if (!await_bucket(opening, error) || !ensure_store(opening, error) ||
+      !claim(opening, BUCKET_KEY, id, BUCKET_KEY, NULL, error))
+    return FALSE;
+  if (g_strcmp0(opening->bucket_id, id) != 0) {
+    bucket_delete(bucket, marker, on_reply, opening);
+    await_reply(opening);
+  }
+  return TRUE;
+}
+
+static gboolean open_with_bucket(Opening *opening, GError **error) {
+  Bucket *bucket = opening->network->bucket;
+  g_autofree char *any_marker = marker_name("");
+  bucket_list(bucket, any_marker, NULL, on_reply, opening);
+  if (!await_bucket(opening, error) ||
+      (opening->bucket_id == NULL && !adopt_bucket(opening, error)))
+    return FALSE;
+  g_autofree char *marker = marker_name(opening->bucket_id);
+  bucket_get(bucket, marker, 0, 1, on_reply, opening);
+  return await_bucket(opening, error);
+}
+
+static gboolean open_without_bucket(Opening *opening, GError **error) {
+  if (!ensure_store(opening, error))
+    return FALSE;
+  if (opening->bucket_id != NULL)
+    return REFUSE(error,
+                  "the store at %s keeps its long values in a bucket: give the same chunks= as on "
+                  "the other hosts",
+                  opening->prefix);
+  return TRUE;
+}
+
+char *etcd_open_store(Network *network, GError **error) {
+  MemberShared *shared = &network->members->shared;
+  Opening opening = {.network = network,
+                     .prefix = shared->prefix,
+                     .patience_us = etcd_open_patience_us(shared->config)};
+  char *uuid = NULL;
+  if (reach_cluster(&opening, error) && read_store(&opening, error) &&
+      check_right_to_write(&opening, error) &&
+      (network->bucket != NULL ? open_with_bucket : open_without_bucket)(&opening, error)) {
+    uuid = g_strdup(opening.format + strlen(FORMAT_HEAD));
+    shared->format = g_bytes_new(opening.format, strlen(opening.format));
+    if (network->bucket != NULL)
+      bucket_enter(network->bucket, uuid);
+  }
+  g_free(opening.reason);
+  g_free(opening.format);
+  g_free(opening.bucket_id);
+  g_free(opening.first_key);
+  return uuid;
+}

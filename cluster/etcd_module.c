@@ -1,0 +1,35 @@
+/* etcd_module.c - loads the etcd engine; see etcd_module.h. */
+#include "cluster/etcd_module.h"
+
+#include <dlfcn.h>
+
+/* Beside the program in a build directory; else PREFIX/lib/quorumfs for PREFIX/bin/quorumfs. */
+static char *find_module(GError **error) {
+  g_autofree char *program = g_file_read_link("/proc/self/exe", error);
+  if (program == NULL)
+    return NULL;
+  g_autofree char *dir = g_path_get_dirname(program);
+  g_autofree char *beside = g_build_filename(dir, QFS_ETCD_MODULE_FILE, NULL);
+  if (g_file_test(beside, G_FILE_TEST_EXISTS))
+    return g_steal_pointer(&beside);
+  return g_canonicalize_filename("../lib/quorumfs/" QFS_ETCD_MODULE_FILE, dir);
+}
+
+QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error) {
+  g_autofree char *path = find_module(error);
+  if (path == NULL)
+    return NULL;
+  void *handle = dlopen(path, RTLD_NOW | RTLD_LOCAL); /* for good: its libraries start threads */
+  const QfsEtcdModule *module = handle != NULL ? dlsym(handle, "qfs_etcd_module") : NULL;
+  if (module == NULL) {
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot load the etcd engine: %s",
+                dlerror());
+    return NULL;
+  }
+  if (!g_str_equal(module->build, qfs_etcd_build)) {
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
+                "%s is of another build than this program: install both again", path);
+    return NULL;
+  }
+  return module->open(config, error);
+}
