@@ -24,6 +24,8 @@ Options for -o, separated by commas (all of them: build/quorumfs mount --help):
   nodeI=DIR     directory of node I, such as one on another disk
   sync          every write is on stable storage before it is acknowledged
   ephemeral     a temporary store, deleted at unmount
+  engine=etcd,endpoints=URL+URL+URL
+                a store in etcd, shared by many machines: fs/doc/many-machines.md
 
 Exit status: 0 mounted (or it was already), 1 failed, 2 wrong usage or packages are missing.
 END

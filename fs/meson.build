@@ -5,12 +5,14 @@ version_conf.set_quoted('QFS_VERSION', meson.project_version())
 configure_file(output: 'version.h', configuration: version_conf)
 # libfuse 3.16.1 took an argument from fuse_lowlevel_notify_expire_entry.
 fuse_args = fuse_dep.version().version_compare('< 3.16.1') ? ['-DQFS_FUSE_EXPIRE_HAS_FLAGS'] : []
+options_src = files('mount/options.c', 'mount/options_etcd.c', 'mount/option_values.c')
 fs_lib = static_library('fs',
   'fs.c', 'kernel/engine_requests.c', 'kernel/dir_times.c', 'mount/mountpoint.c', 'mount/own_mount.c', 'kernel/session.c', 'util/timer.c', 'kernel/notify.c', 'kernel/paths.c', 'kernel/call.c', 'kernel/inode.c', 'kernel/handle.c', 'kernel/readers_and_truncation.c', 'kernel/pages.c', 'kernel/former.c', 'kernel/direct_map.c',
   'ops/ops_attr.c', 'ops/ops_open.c', 'ops/ops_file.c', 'ops/ops_name.c', 'ops/ops_link.c', 'kernel/names.c', 'kernel/name_count.c', 'ops/ops_dir.c', 'ops/ops_control.c', 'ops/ops_rpc.c', 'ops/ops_keys.c', 'ops/ops_xattr.c',
   'kernel/atime.c', 'kernel/name_limit.c',
   'ops/ops_space.c', 'util/xattrs.c', 'util/acl.c', 'kernel/permits.c', 'ops/xattr_stored.c',
-  'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'control/counters.c', 'mount/options.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',
+  'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'control/counters.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',
+  options_src,
   c_args: fuse_args, dependencies: [cluster_dep, fuse_dep, json_dep, math_dep], include_directories: root_inc)
 fs_dep = declare_dependency(link_with: fs_lib, include_directories: root_inc,
   dependencies: [cluster_dep, fuse_dep, json_dep, math_dep])

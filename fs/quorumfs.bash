@@ -2,7 +2,9 @@
 # Commands, options, mount options, node numbers and states; paths are completed as files.
 
 _quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= size= cached_names= log= metrics= ephemeral
-  faults engine=embedded allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname='
+  faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
+  endpoints= prefix= cacert= cert= key= user= password_file= chunks= chunks_region= chunks_cacert=
+  chunks_key_file= read_leases stale_reads= lease= garbage_delay= compact='
 
 # The word under the cursor is the last in a list that is separated by commas.
 _quorumfs_complete_mount_options() {
@@ -13,9 +15,9 @@ _quorumfs_complete_mount_options() {
     local name=${last%%=*} IFS=$'\n'
     COMPREPLY=($(compgen -d -P "$before$name=" -- "${last#*=}"))
     ;;
-  log=*)
+  log=* | *cert=* | key=* | *_file=*)
     local IFS=$'\n'
-    COMPREPLY=($(compgen -f -P "${before}log=" -- "${last#*=}"))
+    COMPREPLY=($(compgen -f -P "$before${last%%=*}=" -- "${last#*=}"))
     ;;
   *) COMPREPLY=($(compgen -P "$before" -W "$_quorumfs_mount_options" -- "$last")) ;;
   esac

@@ -21,11 +21,11 @@ function __quorumfs_options
     end
 end
 
-# The last in a list that is separated by commas; what follows store=, node1= and log= is a path.
+# The last in a list that is separated by commas; what follows store=, log= and the like is a path.
 function __quorumfs_mount_options
     set -l token (string replace -r '^--options=' '' -- "$argv[1]")
     set -l before (string match -r '^.*,' -- "$token")
-    set -l name (string match -r '^(?:store|node[0-9]+|log)=' -- (string replace -r '^.*,' '' -- "$token"))
+    set -l name (string match -r '^(?:store|node[0-9]+|log|\w*cert|key|\w+_file)=' -- (string replace -r '^.*,' '' -- "$token"))
     set -l prefix (string match -r '^--options=' -- "$argv[1]")
     if set -q name[1]
         for path in (__fish_complete_path (string replace -r '^.*=' '' -- $token))

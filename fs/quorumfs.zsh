@@ -11,19 +11,18 @@ _quorumfs_commands() {
 }
 
 _quorumfs_mount_options() {
-  local line name value what
+  local line name value
   local -a values
   for line in ${(f)"$(_call_program mount-options $program mount --help | sed -n '/^Mount options/,$p')"}; do
     [[ $line == '  '[a-z]* ]] || continue
-    what=${${line##  }#*  }
     for name in ${(s:, :)${${line##  }%%  *}}; do
       value=${name#*=} name=${name%%=*}
       case $name=$value in
       ...*) ;;
       $name=$name) values+=("$name") ;;
       (store|node<->)=*) values+=("${name}:$value:_directories") ;;
-      log=*) values+=("${name}:$value:_files") ;;
-      *=[a-z]*) values+=("${name}:$what:($value)") ;;
+      *=FILE) values+=("${name}:$value:_files") ;;
+      engine=*) values+=("${name}:$value:(embedded etcd)") ;;
       *) values+=("${name}:$value: ") ;;
       esac
     done

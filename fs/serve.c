@@ -125,6 +125,8 @@ static char *describe_store(const Serve *serve) {
   GString *out = g_string_new(NULL);
   if (disks != NULL)
     g_string_append_printf(out, "disks: %s\n", disks);
+  if (status->shared != NULL && status->shared->warning != NULL)
+    g_string_append_printf(out, "warning: %s\n", status->shared->warning);
   if (serve->dropped != NULL)
     g_string_append_printf(out, "without these options of the last mount: %s\n", serve->dropped);
   if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
@@ -137,8 +139,9 @@ static char *describe_store(const Serve *serve) {
 static void tell_ready(gpointer user_data) {
   Serve *serve = user_data;
   const QfsOptions *options = serve->options;
-  g_autofree char *described = qfs_serve_describe("mounted", serve->point->path,
-                                                  serve->engine->config.store, options->is_new);
+  g_autofree char *name = qfs_options_store_name(&serve->engine->config);
+  g_autofree char *described =
+      qfs_serve_describe("mounted", serve->point->path, name, options->is_new);
   g_autofree char *store = describe_store(serve);
   g_autofree char *text =
       serve->quiet ? g_strdup("") : g_strconcat(described, store, options->note, NULL);
@@ -146,14 +149,14 @@ static void tell_ready(gpointer user_data) {
     g_warning("nobody waits for the mount any more: unmounting");
     kill(getpid(), SIGTERM);
   } else {
-    g_message("serving %s from %s", serve->point->path, serve->engine->config.store);
+    g_message("serving %s from %s", serve->point->path, name);
   }
 }
 
 static gboolean make_temporary(Serve *serve, GError **error) {
+  serve->temporary = g_strdup(serve->options->temporary);
   if (!serve->options->ephemeral)
     return TRUE;
-  serve->temporary = g_strdup(serve->options->temporary);
   if (serve->temporary == NULL && (serve->temporary = qfs_temporary_make(error)) == NULL)
     return FALSE;
   serve->options->engine.store = g_build_filename(serve->temporary, "store", NULL);
@@ -312,6 +315,8 @@ static void explain_lock(const char *store, GError *error) {
 /* How long to wait for a port that is taken: umount(8) returns before the former daemon has given
  * it, and the store, back. */
 static gint64 port_patience_us(const char *store) {
+  if (store == NULL) /* no lock tells whether there is a former daemon */
+    return LOOK_US;
   const int pid = holder_of(store);
   const gboolean is_running = pid > 0 && (kill(pid, 0) == 0 || errno == EPERM);
   return is_running && !is_mounted(store) ? LOCK_PATIENCE_US : 0;
@@ -328,7 +333,13 @@ static gboolean listen_for_metrics(Serve *serve, GError **error) {
   return serve->metrics != NULL;
 }
 
-static QfsEngine *open_engine(Serve *serve, GError **error) {
+static QfsEngine *open_etcd(Serve *serve, GError **error) {
+  QfsEngineConfig *config = &serve->options->engine;
+  config->etcd.host_name = g_strdup_printf("%s:%s", g_get_host_name(), serve->point->path);
+  return qfs_engine_open_etcd(config, error);
+}
+
+static QfsEngine *open_embedded(Serve *serve, GError **error) {
   const QfsEngineConfig *config = &serve->options->engine;
   gint64 until_us = g_get_monotonic_time() + LOCK_PATIENCE_US,
          look_us = until_us - LOCK_PATIENCE_US + LOOK_US;
@@ -370,7 +381,8 @@ static int run(Serve *serve, GError **error) {
     return CLI_FAILED;
   }
   GError *open_error = NULL;
-  serve->engine = open_engine(serve, &open_error);
+  serve->engine =
+      serve->options->is_etcd ? open_etcd(serve, &open_error) : open_embedded(serve, &open_error);
   if (serve->engine == NULL) {
     qfs_mountpoint_withdraw(serve->point);
     gboolean usage = g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG) ||
@@ -381,7 +393,7 @@ static int run(Serve *serve, GError **error) {
     return usage ? CLI_USAGE : CLI_FAILED;
   }
   serve->dropped = qfs_remount_dropped(serve->options);
-  qfs_remount_remember(serve->options);
+  qfs_remount_remember(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
     if (!qfs_rescue_watch(&serve->watcher, serve->own.minor,
@@ -400,6 +412,8 @@ static int run(Serve *serve, GError **error) {
   } else {
     qfs_mountpoint_withdraw(serve->point);
   }
+  if (serve->options->is_etcd)
+    qfs_remount_forget(serve->point->path, getpid());
   serve->held_up = !qfs_engine_close(serve->engine, SETTLE_MS);
   return result;
 }

@@ -5,7 +5,7 @@
  * a child makes the call, and the command itself goes on when the child is late.
  */
 #include "fs/cli/cli.h"
-#include "fs/mount/mountpoint.h"
+#include "fs/mount/remount.h"
 
 #include <poll.h>
 #include <signal.h>
@@ -34,13 +34,9 @@ QfsMount *cli_mount_of(const char *path) {
   return best != NULL ? qfs_mounts_find(best) : NULL;
 }
 
-/* Its lock names who serves a store; 0: not known. */
+/* 0: not known, or gone. */
 static int daemon_of(const QfsMount *mount) {
-  g_autofree char *lock = g_build_filename(mount->source, "lock", NULL);
-  g_autofree char *text = NULL;
-  if (*mount->source != '/' || !g_file_get_contents(lock, &text, NULL, NULL))
-    return 0;
-  const int pid = atoi(text);
+  const int pid = qfs_remount_daemon(mount);
   return pid > 0 && kill(pid, 0) == 0 ? pid : 0;
 }
 

@@ -44,9 +44,30 @@ static const char description[] =
     "                        free port, which 'quorumfs status' tells; ADDRESS:PORT: there\n"
     "  ephemeral             a store in a temporary directory, deleted at unmount\n"
     "  faults                allow fault injection\n"
-    "  engine=embedded       the engine\n"
+    "  engine=NAME           embedded (default): on this machine; etcd: shared by many, see below\n"
     "  allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...\n"
     "                        as for every FUSE filesystem\n"
+    "\n"
+    "With engine=etcd (see many-machines.md) timeout is 5000 and noatime is on by default. store,\n"
+    "existing, nodes, replicas, nodeI, scrub_period, size, ephemeral and faults do not apply.\n"
+    "  endpoints=URL+URL     the members of the cluster, such as https://a:2379+https://b:2379\n"
+    "  prefix=PATH           the store's place among etcd's keys (default: /quorumfs)\n"
+    "  cacert=FILE           the authority of the members' certificates (default: the system's)\n"
+    "  cert=FILE             this host's certificate; its name is the login\n"
+    "  key=FILE              the private key of that certificate\n"
+    "  user=NAME             log in with a password\n"
+    "  password_file=FILE    has that password (default: $QUORUMFS_ETCD_PASSWORD)\n"
+    "  chunks=URL            s3+https://HOST/BUCKET[/FOLDER]: the object store for long values;\n"
+    "                        without it a file stores 8 MiB at most\n"
+    "  chunks_region=NAME    its region (default: $AWS_REGION, or us-east-1)\n"
+    "  chunks_cacert=FILE    the authority of its certificate (default: the system's)\n"
+    "  chunks_key_file=FILE  has KEY:SECRET (default: $AWS_ACCESS_KEY_ID, $AWS_SECRET_ACCESS_KEY)\n"
+    "  read_leases           repeated reads cost no request; writers wait for this host\n"
+    "  stale_reads=MS        reads may be so old (default: 0, never)\n"
+    "  lease=SECONDS         a silent host loses its locks after so long, 2 to 3600 (default: 10)\n"
+    "  garbage_delay=SECONDS\n"
+    "                        unused pieces of long values stay so long, at least 3 (default: 60)\n"
+    "  compact=SECONDS       compact the cluster's history beyond this age (default: 300; 0: no)\n"
     "\n"
     "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused: wrong usage, or the store or the "
     "mountpoint\n"
@@ -288,16 +309,32 @@ static void note_other_size(QfsOptions *options) {
                         nodes, replicas, engine->nodes, engine->replicas);
 }
 
+/* `store`: as status.json names it. */
+static gboolean is_same_store(const QfsOptions *options, const char *store) {
+  g_autofree char *name = qfs_options_store_name(&options->engine);
+  return options->is_etcd ? strcmp(store, name) == 0
+                          : !options->ephemeral && same_directory(store, name);
+}
+
+/* Do the options ask for something that the mount at `path` may lack? */
+static gboolean wants_change(const Flags *flags, const QfsOptions *options, const char *path) {
+  if (!options->is_etcd)
+    return has_other_options(flags->lists) || wants_other_size(&options->engine);
+  g_autoptr(QfsMount) mount = qfs_mounts_find(path);
+  g_autofree char *present = mount != NULL ? qfs_remount_options(mount) : NULL;
+  g_autofree char *wanted = qfs_options_others(options);
+  return g_strcmp0(present, wanted) != 0;
+}
+
 static int already_mounted(const Flags *flags, const QfsOptions *options,
                            const QfsMountpoint *point) {
   g_autofree char *store = NULL;
   gboolean known = cli_read_daemon(point->path, NULL, &store);
-  if (known && flags->reuse && !options->ephemeral &&
-      same_directory(store, options->engine.store)) {
+  if (known && flags->reuse && is_same_store(options, store)) {
     g_autofree char *line = qfs_serve_describe("already mounted", point->path, store, FALSE);
     if (!flags->quiet && !cli_print(line))
       return CLI_FAILED;
-    if (!flags->quiet && (has_other_options(flags->lists) || wants_other_size(&options->engine)))
+    if (!flags->quiet && wants_change(flags, options, point->path))
       cli_error(
           "already mounted, so these options are not used: unmount first, then mount with them");
     cli_tell_older(point->path);
@@ -315,9 +352,12 @@ static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean
   guint nodes, replicas;
   g_autofree char *real = qfs_mountpoint_resolve(path);
   g_autoptr(QfsMount) mount = qfs_mounts_find(real);
-  if (options->ephemeral || options->engine.store != NULL || !qfs_mount_is_ours(mount) ||
-      !qfs_mountpoint_is_dead(real))
+  if (options->ephemeral || options->is_etcd || options->engine.store != NULL ||
+      !qfs_mount_is_ours(mount) || !qfs_mountpoint_is_dead(real))
     return TRUE;
+  g_autofree char *of_etcd = qfs_mount_is_etcd(mount) ? qfs_remount_options(mount) : NULL;
+  if (of_etcd != NULL && !has_options)
+    return qfs_options_add(options, of_etcd, error);
   if (g_path_is_absolute(mount->source) && mount->uid == geteuid() &&
       qfs_store_probe(mount->source, NULL, &nodes, &replicas)) {
     g_autofree char *as_before =

@@ -103,13 +103,19 @@ static gboolean tell_elsewhere(const QfsMount *mount) {
 
 /* A plain mount would take the default store. What a killed daemon left of an ephemeral one is
  * removed by the next. */
-static void tell_remount(const QfsMount *mount) {
+static gboolean must_be_named(const QfsMount *mount) {
+  if (qfs_mount_is_etcd(mount))
+    return !qfs_temporary_has(mount->path);
   g_autofree char *usual = qfs_options_default_store(),
                   *conf = g_build_filename(mount->source, "store.conf", NULL);
-  if (!g_path_is_absolute(mount->source) || strcmp(mount->source, usual) == 0 ||
-      access(conf, F_OK) != 0 || qfs_temporary_has(mount->source))
+  return g_path_is_absolute(mount->source) && strcmp(mount->source, usual) != 0 &&
+         access(conf, F_OK) == 0 && !qfs_temporary_has(mount->source);
+}
+
+static void tell_remount(const QfsMount *mount, const char *options) {
+  if (!must_be_named(mount))
     return;
-  g_autofree char *command = qfs_remount_command(mount),
+  g_autofree char *command = qfs_remount_command_with(mount, options),
                   *line = g_strdup_printf("mount again with: %s\n", command);
   cli_print(line);
 }
@@ -120,6 +126,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   if (!answers && !lazy)
     return CLI_FAILED;
   const gboolean stale = answers && qfs_mountpoint_is_dead(path);
+  g_autofree char *options = qfs_remount_options(mount); /* of etcd they go with the mount */
   int pid = 0;
   if (answers && !stale)
     cli_read_daemon(path, &pid, NULL);
@@ -139,8 +146,10 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
     close(pidfd);
   if (status == CLI_OK && stale)
     qfs_mountpoint_remove_marked(path);
+  if (status == CLI_OK && stale && qfs_mount_is_etcd(mount))
+    qfs_remount_forget(path, qfs_remount_daemon(mount));
   if (status == CLI_OK && !lazy)
-    tell_remount(mount);
+    tell_remount(mount, options);
   return status;
 }
 

@@ -93,9 +93,10 @@ static gboolean start_daemon(QfsOptions *options, const char *path, pid_t *out_p
 static int run_with(char **lists, char **command) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   GError *error = NULL;
-  gboolean is_right = qfs_options_add(options, "ephemeral", &error);
+  gboolean is_right = TRUE;
   for (char **list = lists; is_right && list != NULL && *list != NULL; list++)
     is_right = qfs_options_add(options, *list, &error);
+  options->ephemeral = !options->is_etcd;
   if (is_right && qfs_options_finish(options, &error) && qfs_options_settle(options, &error) &&
       qfs_log_open(options->log, &error))
     options->temporary = qfs_temporary_make(&error);
@@ -129,13 +130,15 @@ int cli_with(int argc, char **argv) {
   };
   static const CliUsage usage = {
       .arguments = "COMMAND [ARGUMENT...]",
-      .summary = "Mounts a new, temporary store, runs COMMAND with the mountpoint's path in "
-                 "$QUORUMFS, and removes\n"
-                 "everything when COMMAND ends, or when anything is killed. Nothing is synced, so "
-                 "it is quick.\n"
-                 "Exit status: COMMAND's; 125 no store could be mounted, 126 COMMAND cannot be "
-                 "run, 127 it is not\n"
-                 "found, 128+N it was ended by signal N.",
+      .summary =
+          "Mounts a new, temporary store, runs COMMAND with the mountpoint's path in "
+          "$QUORUMFS, and removes\n"
+          "everything when COMMAND ends, or when anything is killed. Nothing is synced, so "
+          "it is quick.\n"
+          "With -o engine=etcd,... it mounts that store while COMMAND runs, and the files stay.\n"
+          "Exit status: COMMAND's; 125 no store could be mounted, 126 COMMAND cannot be "
+          "run, 127 it is not\n"
+          "found, 128+N it was ended by signal N.",
       .min = 1,
       .max = G_MAXINT,
       .runs_command = TRUE,

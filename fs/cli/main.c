@@ -1,5 +1,6 @@
 /* main.c - the quorumfs program: finds the subcommand and hands over to it. */
 #include "fs/cli/cli.h"
+#include "fs/mount/options.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -80,8 +81,9 @@ static int run_for_mount8(int argc, char **argv) {
         strcmp(argv[i], "-o") == 0 || strcmp(argv[i], "-t") == 0 || strcmp(argv[i], "-N") == 0;
     if (takes_value && i + 1 < argc) {
       if (strcmp(argv[i], "-o") == 0) {
-        named = named ||
-                g_regex_match_simple("(^|(?<!\\\\),)(store=|ephemeral(,|$))", argv[i + 1], 0, 0);
+        named = named || g_regex_match_simple(
+                             "(^|(?<!\\\\),)(store=|endpoints=|(ephemeral|engine=etcd)(,|$))",
+                             argv[i + 1], 0, 0);
         g_ptr_array_add(arguments, argv[i]);
         g_ptr_array_add(arguments, argv[i + 1]);
       }
@@ -123,7 +125,9 @@ int main(int argc, char **argv) {
   open_standard_files();
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
   /* Without that helper in /sbin, mount.fuse runs "quorumfs SOURCE MOUNTPOINT -o OPTIONS". */
-  const gboolean is_by_mount_fuse = argc == 5 && argv[1][0] == '/' && strcmp(argv[3], "-o") == 0;
+  const gboolean is_by_mount_fuse = argc == 5 &&
+                                    (argv[1][0] == '/' || strcmp(argv[1], QFS_ETCD_SOURCE) == 0) &&
+                                    strcmp(argv[3], "-o") == 0;
   if (is_by_mount_fuse || g_strcmp0(name, "mount.fuse.quorumfs") == 0) {
     const int status = run_for_mount8(argc, argv);
     return status == CLI_OK ? CLI_OK : status == CLI_USAGE ? MOUNT8_USAGE : MOUNT8_FAILED;

@@ -4,6 +4,7 @@
 #include "fs/control/control_verdict.h"
 #include "fs/control/counters.h"
 #include "fs/control/disks.h"
+#include "fs/mount/options.h"
 #include "fs/util/build_id.h"
 #include "fs/util/log.h"
 #include "fs/version.h"
@@ -444,7 +445,8 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   add_number(json, "schema", qfs_sqlite_replica_schema());
   add_number(json, "pid", (guint64)getpid());
   add_number(json, "pid_namespace", qfs_pid_namespace());
-  add_text(json, "store", control->engine->config.store);
+  g_autofree char *store = qfs_options_store_name(&control->engine->config);
+  add_text(json, "store", store);
   add_text(json, "store_id", status->store);
   add_text(json, "metrics_url", control->metrics_url);
   add_number(json, "nodes", status->nodes);

@@ -1,9 +1,8 @@
 /* mount_guard.c - see mount_guard.h. */
 #include "fs/mount/mount_guard.h"
 
-#include "fs/mount/mountpoint.h"
+#include "fs/mount/remount.h"
 #include "storage/files/dying.h"
-#include "storage/files/plain_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -138,14 +137,6 @@ gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at) {
 
 /* --- what a watcher left --- */
 
-/* The process that the store's lock file names. */
-static gboolean daemon_is_dying(const char *store) {
-  g_autofree char *path = g_build_filename(store, "lock", NULL);
-  /* anybody can mount with any source */
-  g_autofree char *text = g_path_is_absolute(store) ? qfs_plain_read(path, 31) : NULL;
-  return text != NULL && qfs_process_is_dying(atoi(text));
-}
-
 static void abort_connection(guint minor) {
   int fd = open_abort(minor);
   if (fd < 0)
@@ -159,7 +150,8 @@ void qfs_rescue_mounts(void) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   for (guint i = 0; i < mounts->len; i++) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
-    if (daemon_is_dying(mount->source))
+    const int daemon = qfs_remount_daemon(mount);
+    if (daemon > 0 && qfs_process_is_dying(daemon))
       abort_connection(mount->minor);
   }
 }

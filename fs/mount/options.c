@@ -1,11 +1,9 @@
 #include "fs/mount/options.h"
 
+#include "fs/mount/options_etcd.h"
+
 #include <netdb.h>
 #include <string.h>
-
-GQuark qfs_options_error_quark(void) {
-  return g_quark_from_static_string("qfs-options-error");
-}
 
 /* Go on to libfuse as they are. With a trailing '=': any value. `sync` is ours; default_permissions
  * is always on, and `subtype` always "quorumfs": mounts are recognised by it. max_read and the like
@@ -30,8 +28,7 @@ static const char *const ignored_names[] = {
     "lazytime",   "nolazytime",
     "iversion",   "noiversion",
     "silent",     "loud",
-    "subtype=",   "user=",
-    "comment=",
+    "subtype=",   "comment=",
 };
 
 static gboolean in_table(const char *item, const char *const *names, gsize n_names) {
@@ -43,19 +40,9 @@ static gboolean in_table(const char *item, const char *const *names, gsize n_nam
   return FALSE;
 }
 
-static gboolean fail(GError **error, const char *format, ...) G_GNUC_PRINTF(2, 3);
-static gboolean fail(GError **error, const char *format, ...) {
-  va_list args;
-  va_start(args, format);
-  if (error != NULL)
-    *error = g_error_new_valist(QFS_OPTIONS_ERROR, 0, format, args);
-  va_end(args);
-  return FALSE;
-}
-
 QfsOptions *qfs_options_new(void) {
   QfsOptions *options = g_new0(QfsOptions, 1);
-  options->engine.timeout_ms = QFS_OPTIONS_TIMEOUT_MS_DEFAULT;
+  qfs_etcd_options_init(&options->engine.etcd);
   options->engine.tombstone_grace_s = QFS_OPTIONS_GRACE_S_DEFAULT;
   options->engine.scrub_period_s = QFS_OPTIONS_SCRUB_S_DEFAULT;
   options->fuse = g_ptr_array_new_with_free_func(g_free);
@@ -67,6 +54,9 @@ void qfs_options_free(QfsOptions *options) {
   if (options == NULL)
     return;
   g_free(options->engine.store);
+  qfs_etcd_options_clear(&options->engine.etcd);
+  g_free(options->of_embedded);
+  g_free(options->of_etcd);
   g_free(options->temporary);
   g_free(options->log);
   g_free(options->note);
@@ -75,42 +65,6 @@ void qfs_options_free(QfsOptions *options) {
   g_ptr_array_unref(options->fuse);
   g_ptr_array_unref(options->others);
   g_free(options);
-}
-
-static gboolean parse_number(const char *name, const char *value, guint min, guint max, guint *out,
-                             GError **error) {
-  guint64 number;
-  if (!g_ascii_string_to_unsigned(value, 10, min, max, &number, NULL))
-    return fail(error, "option %s=%s: not a number from %u to %u", name, value, min, max);
-  *out = (guint)number;
-  return TRUE;
-}
-
-/* Bytes, or K, M, G or T of them, each 1024 times the one before. */
-static gboolean parse_size(const char *name, const char *value, guint64 *out, GError **error) {
-  static const char units[] = "KMGT";
-  const gsize len = strlen(value);
-  const char *unit = len > 0 ? strchr(units, g_ascii_toupper(value[len - 1])) : NULL;
-  const guint shift = unit != NULL ? 10 * (guint)(unit - units + 1) : 0;
-  g_autofree char *digits = g_strndup(value, len - (unit != NULL));
-  guint64 number;
-  if (!g_ascii_string_to_unsigned(digits, 10, 0, QFS_VALUE_MAX >> shift, &number, NULL))
-    return fail(error, "option %s=%s: not a number of bytes, such as 500M or 10G", name, value);
-  *out = number << shift;
-  return TRUE;
-}
-
-static gboolean parse_path(const char *name, const char *value, char **out, GError **error) {
-  if (*value == '\0')
-    return fail(error, "option %s: a %s is missing after '='", name,
-                strcmp(name, "log") == 0 ? "file" : "directory");
-  g_free(*out);
-  /* The shell expands "~" only at the start of a word, and a directory named "~" helps nobody. */
-  if (strcmp(value, "~") == 0 || g_str_has_prefix(value, "~/"))
-    *out = g_build_filename(g_get_home_dir(), value + 1, NULL);
-  else
-    *out = g_strdup(value);
-  return TRUE;
 }
 
 /* "9400", "127.0.0.1:9400", "[::1]:9400"; no names, whose look-up may take long. */
@@ -131,7 +85,7 @@ static gboolean parse_address(const char *name, const char *value, QfsOptions *o
   struct addrinfo *found = NULL;
   if (!g_ascii_string_to_unsigned(port, 10, 0, G_MAXUINT16, NULL, NULL) || *host == '\0' ||
       getaddrinfo(host, port, &hints, &found) != 0)
-    return fail(
+    return qfs_option_fail(
         error, "option %s=%s: neither a port (0 to 65535) nor ADDRESS:PORT, such as 127.0.0.1:9400",
         name, value);
   memcpy(&options->metrics, found->ai_addr, found->ai_addrlen);
@@ -161,38 +115,37 @@ static gboolean add_named(QfsOptions *options, const char *name, const char *val
   QfsEngineConfig *engine = &options->engine;
   guint node = node_of_name(name);
   if (node != 0)
-    return parse_path(name, value, &engine->node_dirs[node - 1], error);
+    return qfs_option_path(name, value, "directory", &engine->node_dirs[node - 1], error);
   if (strcmp(name, "store") == 0)
-    return parse_path(name, value, &engine->store, error);
+    return qfs_option_path(name, value, "directory", &engine->store, error);
   if (strcmp(name, "log") == 0)
-    return parse_path(name, value, &options->log, error);
+    return qfs_option_path(name, value, "file", &options->log, error);
   if (strcmp(name, "metrics") == 0)
     return parse_address(name, value, options, error);
   if (strcmp(name, "nodes") == 0)
-    return parse_number(name, value, 1, QFS_NODES_MAX, &engine->nodes, error);
+    return qfs_option_number(name, value, 1, QFS_NODES_MAX, &engine->nodes, error);
   if (strcmp(name, "replicas") == 0)
-    return parse_number(name, value, 1, QFS_NODES_MAX, &engine->replicas, error);
+    return qfs_option_number(name, value, 1, QFS_NODES_MAX, &engine->replicas, error);
   if (strcmp(name, "timeout") == 0)
-    return parse_number(name, value, QFS_OPTIONS_TIMEOUT_MS_MIN, QFS_OPTIONS_TIMEOUT_MS_MAX,
-                        &engine->timeout_ms, error);
+    return qfs_option_number(name, value, QFS_OPTIONS_TIMEOUT_MS_MIN, QFS_OPTIONS_TIMEOUT_MS_MAX,
+                             &engine->timeout_ms, error);
   if (strcmp(name, "tombstone_grace") == 0)
-    return parse_number(name, value, 0, G_MAXINT32, &engine->tombstone_grace_s, error);
+    return qfs_option_number(name, value, 0, G_MAXINT32, &engine->tombstone_grace_s, error);
   if (strcmp(name, "scrub_period") == 0)
-    return parse_number(name, value, 0, G_MAXINT32, &engine->scrub_period_s, error);
+    return qfs_option_number(name, value, 0, G_MAXINT32, &engine->scrub_period_s, error);
   if (strcmp(name, "size") == 0)
-    return parse_size(name, value, &engine->size_max, error);
+    return qfs_option_size(name, value, &engine->size_max, error);
   if (strcmp(name, "cached_names") == 0)
-    return parse_number(name, value, 1, G_MAXINT32, &options->cached_names, error);
+    return qfs_option_number(name, value, 1, G_MAXINT32, &options->cached_names, error);
   if (strcmp(name, "engine") == 0) {
-    if (strcmp(value, "embedded") == 0)
-      return TRUE;
-    if (strcmp(value, "etcd") == 0)
-      return fail(error, "option engine=etcd: not available in this build");
-    return fail(error, "option engine=%s: not an engine (there is: embedded)", value);
+    options->is_etcd = strcmp(value, "etcd") == 0;
+    return options->is_etcd || strcmp(value, "embedded") == 0 ||
+           qfs_option_fail(error, "option engine=%s: not an engine (there are: embedded, etcd)",
+                           value);
   }
   if (is_flag(name))
-    return fail(error, "option '%s' takes no value: %s=%s", name, name, value);
-  return fail(error, "unknown option '%s='", name);
+    return qfs_option_fail(error, "option '%s' takes no value: %s=%s", name, name, value);
+  return qfs_option_fail(error, "unknown option '%s='", name);
 }
 
 static gboolean add_flag(QfsOptions *options, const char *name, GError **error) {
@@ -210,13 +163,13 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
   else if (strcmp(name, "faults") == 0)
     options->engine.faults = TRUE;
   else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
-    return fail(error, "option %s needs a value: %s=VALUE", name, name);
+    return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
   else if (strcmp(name, "remount") == 0)
-    return fail(
+    return qfs_option_fail(
         error,
         "option remount: a mounted store keeps its options; unmount it, and mount it with others");
   else
-    return fail(error, "unknown option '%s'", name);
+    return qfs_option_fail(error, "unknown option '%s'", name);
   return TRUE;
 }
 
@@ -227,15 +180,47 @@ static gboolean is_known_otherwise(const char *item) {
          g_regex_match_simple("^node[0-9]+=", item, 0, 0);
 }
 
+static gboolean is_of_embedded(const char *name) {
+  static const char *const names[] = {"store", "nodes",     "replicas", "scrub_period",
+                                      "size",  "ephemeral", "existing", "faults"};
+  return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
+}
+
+static gboolean add_of_etcd(QfsOptions *options, const char *name, const char *value,
+                            GError **error) {
+  g_autofree char *item = qfs_etcd_options_set(&options->engine.etcd, name, value, error);
+  if (item == NULL)
+    return FALSE;
+  /* mount(8) adds user=NAME when a user mounts a line of fstab: the embedded engine ignores it. */
+  if (strcmp(name, "user") == 0)
+    return TRUE;
+  if (options->of_etcd == NULL)
+    options->of_etcd = g_strdup(name);
+  g_ptr_array_add(options->others, g_steal_pointer(&item));
+  return TRUE;
+}
+
 static gboolean add_item(QfsOptions *options, const char *item, GError **error) {
+  static const char *const atimes[] = {"atime", "relatime", "strictatime"};
+  options->wants_atime |= in_table(item, atimes, G_N_ELEMENTS(atimes));
   if (*item == '\0' || g_str_has_prefix(item, "x-") || g_str_has_prefix(item, "X-") ||
       in_table(item, ignored_names, G_N_ELEMENTS(ignored_names)))
     return TRUE;
+  const char *equals = strchr(item, '='), *value = equals != NULL ? equals + 1 : NULL;
+  g_autofree char *name = g_strndup(item, strcspn(item, "="));
+  if (qfs_etcd_options_has(name))
+    return add_of_etcd(options, name, value, error);
+  const char *hint = qfs_etcd_options_hint(name);
+  if (hint != NULL)
+    return qfs_option_fail(error, "%s", hint);
+  if (options->of_embedded == NULL && is_of_embedded(name))
+    options->of_embedded = g_strdup(name);
   if (!is_known_otherwise(item))
     g_ptr_array_add(options->others, g_strdup(item));
   if (in_table(item, fuse_names, G_N_ELEMENTS(fuse_names))) {
     if (g_str_has_suffix(item, "=") && strchr(item, '=')[1] == '\0')
-      return fail(error, "option %.*s needs a value: %sVALUE", (int)strlen(item) - 1, item, item);
+      return qfs_option_fail(error, "option %.*s needs a value: %sVALUE", (int)strlen(item) - 1,
+                             item, item);
     if (strcmp(item, "allow_other") == 0 || strcmp(item, "allow_root") == 0)
       options->allow_other = TRUE;
     if (g_str_has_prefix(item, "fsname="))
@@ -243,11 +228,7 @@ static gboolean add_item(QfsOptions *options, const char *item, GError **error) 
     g_ptr_array_add(options->fuse, g_strdup(item));
     return TRUE;
   }
-  const char *equals = strchr(item, '=');
-  if (equals == NULL)
-    return add_flag(options, item, error);
-  g_autofree char *name = g_strndup(item, (gsize)(equals - item));
-  return add_named(options, name, equals + 1, error);
+  return value != NULL ? add_named(options, name, value, error) : add_flag(options, name, error);
 }
 
 gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error) {
@@ -267,35 +248,49 @@ gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error) 
   }
 }
 
-static void make_absolute(char **path) {
-  if (*path == NULL)
-    return;
-  char *absolute = g_canonicalize_filename(*path, NULL);
-  g_free(*path);
-  *path = absolute;
+char *qfs_options_default_store(void) {
+  g_autofree char *path = g_build_filename(g_get_user_data_dir(), "quorumfs", "default", NULL);
+  return g_canonicalize_filename(path, NULL);
 }
 
-char *qfs_options_default_store(void) {
-  return g_build_filename(g_get_user_data_dir(), "quorumfs", "default", NULL);
+char *qfs_options_store_name(const QfsEngineConfig *engine) {
+  if (engine->etcd.endpoints == NULL)
+    return g_strdup(engine->store);
+  g_autofree char *endpoints = g_strjoinv("+", engine->etcd.endpoints);
+  return g_strdup_printf("%s of etcd %s", engine->etcd.prefix, endpoints);
+}
+
+static gboolean finish_etcd(QfsOptions *options, GError **error) {
+  if (options->of_embedded != NULL)
+    return qfs_option_fail(error,
+                           "option %s is for the embedded engine: it does not apply to engine=etcd",
+                           options->of_embedded);
+  /* Noting a read is a write, which takes the file out of every host's cache. */
+  if (!options->wants_atime)
+    g_ptr_array_add(options->fuse, g_strdup("noatime"));
+  return qfs_etcd_options_check(&options->engine.etcd, error);
 }
 
 gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   QfsEngineConfig *engine = &options->engine;
+  if (engine->timeout_ms == 0)
+    engine->timeout_ms =
+        options->is_etcd ? QFS_OPTIONS_TIMEOUT_MS_ETCD : QFS_OPTIONS_TIMEOUT_MS_DEFAULT;
+  if (options->is_etcd)
+    return finish_etcd(options, error);
+  if (options->of_etcd != NULL)
+    return qfs_option_fail(error, "option %s needs engine=etcd", options->of_etcd);
   if (options->ephemeral) {
     if (options->existing)
-      return fail(error, "options ephemeral and existing exclude each other");
+      return qfs_option_fail(error, "options ephemeral and existing exclude each other");
     if (engine->store != NULL)
-      return fail(error, "options ephemeral and store= exclude each other");
+      return qfs_option_fail(error, "options ephemeral and store= exclude each other");
     for (guint i = 0; i < QFS_NODES_MAX; i++)
       if (engine->node_dirs[i] != NULL)
-        return fail(error, "options ephemeral and node%u= exclude each other", i + 1);
+        return qfs_option_fail(error, "options ephemeral and node%u= exclude each other", i + 1);
   } else if (engine->store == NULL) {
     engine->store = qfs_options_default_store();
   }
-  make_absolute(&engine->store);
-  make_absolute(&options->log);
-  for (guint i = 0; i < QFS_NODES_MAX; i++)
-    make_absolute(&engine->node_dirs[i]);
   return TRUE;
 }
 
@@ -310,28 +305,32 @@ void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas) {
 
 gboolean qfs_options_settle(QfsOptions *options, GError **error) {
   QfsEngineConfig *engine = &options->engine;
+  if (options->is_etcd)
+    return TRUE;
   if (engine->nodes == 0)
     engine->nodes = QFS_OPTIONS_NODES_DEFAULT;
   if (engine->replicas == 0)
     engine->replicas = (engine->nodes + 1) / 2;
   if (engine->replicas > engine->nodes && options->adopts_replicas)
-    return fail(error,
-                "option nodes=%u: the store has %u replicas of each key; give it fewer, too, as in "
-                "nodes=%u,replicas=%u",
-                engine->nodes, engine->replicas, engine->nodes, (engine->nodes + 1) / 2);
+    return qfs_option_fail(
+        error,
+        "option nodes=%u: the store has %u replicas of each key; give it fewer, too, as in "
+        "nodes=%u,replicas=%u",
+        engine->nodes, engine->replicas, engine->nodes, (engine->nodes + 1) / 2);
   if (engine->replicas > engine->nodes)
-    return fail(error, "option replicas=%u: there are only %u nodes", engine->replicas,
-                engine->nodes);
+    return qfs_option_fail(error, "option replicas=%u: there are only %u nodes", engine->replicas,
+                           engine->nodes);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     if (engine->node_dirs[i] == NULL)
       continue;
     if (i >= engine->nodes)
-      return fail(error,
-                  "option node%u=: there are only %u nodes; more are added by nodes=N,replicas=K",
-                  i + 1, engine->nodes);
+      return qfs_option_fail(
+          error, "option node%u=: there are only %u nodes; more are added by nodes=N,replicas=K",
+          i + 1, engine->nodes);
     for (guint j = 0; j < i; j++)
       if (engine->node_dirs[j] != NULL && strcmp(engine->node_dirs[i], engine->node_dirs[j]) == 0)
-        return fail(error, "options node%u= and node%u= name the same directory", j + 1, i + 1);
+        return qfs_option_fail(error, "options node%u= and node%u= name the same directory", j + 1,
+                               i + 1);
   }
   return TRUE;
 }
@@ -351,6 +350,10 @@ char *qfs_options_others(const QfsOptions *options) {
   GString *string = g_string_new(NULL);
   for (guint i = 0; i < options->others->len; i++)
     append_escaped(string, "", g_ptr_array_index(options->others, i));
+  if (options->is_etcd && options->engine.etcd.user != NULL)
+    append_escaped(string, "user=", options->engine.etcd.user);
+  if (options->is_etcd && options->wants_atime)
+    append_escaped(string, "", "relatime");
   if (options->log != NULL)
     append_escaped(string, "log=", options->log);
   return g_string_free(string, FALSE);
@@ -371,8 +374,9 @@ gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name) {
 
 char *qfs_options_fuse_string(const QfsOptions *options) {
   GString *string = g_string_new(NULL);
-  if (!options->fsname_given && options->engine.store != NULL)
-    append_escaped(string, "fsname=", options->engine.store);
+  const char *source = options->is_etcd ? QFS_ETCD_SOURCE : options->engine.store;
+  if (!options->fsname_given && source != NULL)
+    append_escaped(string, "fsname=", source);
   for (guint i = 0; i < options->fuse->len; i++)
     append_escaped(string, "", g_ptr_array_index(options->fuse, i));
   return g_string_free(string, FALSE);

@@ -13,6 +13,7 @@
 #pragma once
 
 #include "cluster/engine.h"
+#include "fs/mount/option_values.h"
 
 #include <sys/socket.h>
 
@@ -20,15 +21,22 @@ G_BEGIN_DECLS
 
 #define QFS_OPTIONS_NODES_DEFAULT 5
 #define QFS_OPTIONS_TIMEOUT_MS_DEFAULT 2000
+#define QFS_OPTIONS_TIMEOUT_MS_ETCD 5000 /* an election takes about 2 s */
 #define QFS_OPTIONS_TIMEOUT_MS_MIN 100
 #define QFS_OPTIONS_TIMEOUT_MS_MAX 600000
 #define QFS_OPTIONS_GRACE_S_DEFAULT 86400
 #define QFS_OPTIONS_SCRUB_S_DEFAULT 86400
+/* What the mount table and fstab have in place of a store's directory. */
+#define QFS_ETCD_SOURCE "etcd"
 
 typedef struct {
   QfsEngineConfig engine; /* nodes, replicas: 0 until given or settled; paths are owned */
-  guint cached_names;     /* 0: the default */
-  gboolean ephemeral;     /* `engine.store` is chosen, made and removed by who mounts */
+  gboolean is_etcd;       /* engine=etcd: there are no nodes, and `engine.store` is NULL */
+  /* the name of the first option that only this engine has; NULL: none was given */
+  char *of_embedded, *of_etcd;
+  gboolean wants_atime;
+  guint cached_names; /* 0: the default */
+  gboolean ephemeral; /* `engine.store` is chosen, made and removed by who mounts */
   char *temporary;   /* the directory for an ephemeral store, if it is there already: temporary.h */
   gboolean existing; /* the mount makes no store */
   gboolean is_new;   /* the mount makes the store: set by who looked */
@@ -54,8 +62,9 @@ gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
 
 /* The store that is meant when none is named; newly allocated. */
 char *qfs_options_default_store(void);
-/* Fills in the store's directory and makes paths absolute; refuses options that exclude each other.
- */
+/* The store's directory, or its prefix and endpoints; newly allocated. */
+char *qfs_options_store_name(const QfsEngineConfig *engine);
+/* Fills in the store's directory and the engine's defaults; refuses options that do not fit. */
 gboolean qfs_options_finish(QfsOptions *options, GError **error);
 
 /* An existing store has, or is about to have, `nodes` and `replicas`: they stand in for what was
@@ -75,8 +84,5 @@ char *qfs_options_others(const QfsOptions *options);
 char *qfs_options_escape(const char *name, const char *value);
 /* Is `name` among the options for libfuse? */
 gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name);
-
-#define QFS_OPTIONS_ERROR (qfs_options_error_quark())
-GQuark qfs_options_error_quark(void);
 
 G_END_DECLS

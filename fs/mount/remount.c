@@ -5,6 +5,7 @@
 #include "storage/files/plain_file.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -14,7 +15,39 @@ static char *file_in(const char *store) {
   return g_build_filename(store, "options", NULL);
 }
 
+/* Of a mount over etcd. In another mount namespace the same path is another mountpoint. */
+static char *runtime_dir(const char *mountpoint) {
+  g_autofree char *namespace = g_file_read_link("/proc/self/ns/mnt", NULL);
+  g_autofree char *place = g_strconcat(mountpoint, " ", namespace, NULL);
+  g_autofree char *name = g_compute_checksum_for_string(G_CHECKSUM_SHA256, place, -1);
+  return g_build_filename(geteuid() == 0 ? "/run" : g_get_user_runtime_dir(), "quorumfs", name,
+                          NULL);
+}
+
+gboolean qfs_mount_is_etcd(const QfsMount *mount) {
+  return strcmp(mount->source, QFS_ETCD_SOURCE) == 0;
+}
+
+/* NULL: not known. */
+static char *dir_of(const QfsMount *mount) {
+  if (qfs_mount_is_etcd(mount) && mount->uid == geteuid())
+    return runtime_dir(mount->path);
+  return g_path_is_absolute(mount->source) ? g_strdup(mount->source) : NULL;
+}
+
+static int daemon_in(const char *dir) {
+  g_autofree char *path = g_build_filename(dir, "lock", NULL), *text = qfs_plain_read(path, 31);
+  return text != NULL ? atoi(text) : 0;
+}
+
+int qfs_remount_daemon(const QfsMount *mount) {
+  g_autofree char *dir = dir_of(mount);
+  return dir != NULL ? daemon_in(dir) : 0;
+}
+
 char *qfs_remount_dropped(const QfsOptions *options) {
+  if (options->is_etcd)
+    return NULL;
   g_autofree char *path = file_in(options->engine.store), *now = qfs_options_others(options);
   g_autofree char *former = qfs_plain_read(path, OPTIONS_BYTES_MAX);
   if (former == NULL)
@@ -31,27 +64,56 @@ char *qfs_remount_dropped(const QfsOptions *options) {
   return dropped->len > 0 ? g_strdup(dropped->str + 1) : NULL;
 }
 
-void qfs_remount_remember(const QfsOptions *options) {
-  g_autofree char *path = file_in(options->engine.store), *text = qfs_options_others(options);
+static void write_in(const char *dir, const char *name, const char *text) {
+  g_autofree char *path = g_build_filename(dir, name, NULL);
   g_autoptr(GError) error = NULL;
   if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
     g_info("the options of this mount are not remembered: %s", error->message);
 }
 
+void qfs_remount_remember(const QfsOptions *options, const char *mountpoint) {
+  g_autofree char *text = qfs_options_others(options);
+  if (!options->is_etcd) {
+    write_in(options->engine.store, "options", text);
+    return;
+  }
+  g_autofree char *dir = runtime_dir(mountpoint), *pid = g_strdup_printf("%d\n", (int)getpid());
+  g_mkdir_with_parents(dir, 0700);
+  write_in(dir, "lock", pid);
+  write_in(dir, "options", text);
+}
+
+void qfs_remount_forget(const char *mountpoint, int daemon) {
+  g_autofree char *dir = runtime_dir(mountpoint), *options = file_in(dir),
+                  *lock = g_build_filename(dir, "lock", NULL);
+  if (daemon_in(dir) != daemon) /* the next mount has it already */
+    return;
+  unlink(options);
+  unlink(lock);
+  rmdir(dir);
+}
+
 char *qfs_remount_options(const QfsMount *mount) {
-  if (!g_path_is_absolute(mount->source))
+  g_autofree char *dir = dir_of(mount);
+  if (dir == NULL)
     return NULL;
-  g_autofree char *path = file_in(mount->source),
-                  *store = qfs_options_escape("store=", mount->source);
+  g_autofree char *path = file_in(dir), *store = qfs_options_escape("store=", mount->source);
   /* Anybody can mount with any source: what another user has written there is not recommended. */
   g_autofree char *others =
       mount->uid == geteuid() ? qfs_plain_read(path, OPTIONS_BYTES_MAX) : NULL;
+  if (qfs_mount_is_etcd(mount))
+    return g_steal_pointer(&others);
   return g_strconcat(store, others != NULL && *others != '\0' ? "," : "", others, NULL);
 }
 
 char *qfs_remount_command(const QfsMount *mount) {
   g_autofree char *options = qfs_remount_options(mount);
-  g_autofree char *word = qfs_shell_word(options != NULL ? options : "store=DIR"),
+  return qfs_remount_command_with(mount, options);
+}
+
+char *qfs_remount_command_with(const QfsMount *mount, const char *options) {
+  const char *unknown = qfs_mount_is_etcd(mount) ? "engine=etcd,endpoints=URLS" : "store=DIR";
+  g_autofree char *word = qfs_shell_word(options != NULL ? options : unknown),
                   *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
   /* it went with the mount */

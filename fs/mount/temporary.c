@@ -56,6 +56,14 @@ gboolean qfs_temporary_has(const char *path) {
   return is_ours(name);
 }
 
+/* All that `quorumfs with` has there if the store is in etcd. */
+static void remove_mountpoint(const char *dir) {
+  g_autofree char *path = g_build_filename(dir, "kv", NULL);
+  if (qfs_mountpoint_is_dead(path))
+    unmount_below(dir);
+  rmdir(path);
+}
+
 /* What killed processes left. */
 static void remove_abandoned(void) {
   g_autoptr(GDir) dir = g_dir_open(g_get_tmp_dir(), 0, NULL);
@@ -71,6 +79,7 @@ static void remove_abandoned(void) {
       unmount_below(path);
       qfs_temporary_remove(path);
     } else {
+      remove_mountpoint(path);
       rmdir(path); /* its maker, if it lives, makes another one */
     }
     close(fd);

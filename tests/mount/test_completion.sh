@@ -26,7 +26,7 @@ offers_fish() {
 }
 
 commands=$("$QUORUMFS" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
-mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^  allow_other/s/^  \([a-z_0-9]*\).*/\1/p')
+mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^Exit status/s/^  \([a-z_0-9]*\).*/\1/p')
 passes "--help has both" test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
 # missing OFFERED WANTED...: a list of commas and '=' are no part of a name.
 missing() {

@@ -38,8 +38,10 @@ stop_listening() {
 
 # What systemd would run for the instance unit, whose mountpoint is %f.
 mkdir "$work/state" "$work/state/$(setting StateDirectory)"
-read -r -a command <<<"$(setting ExecStart | sed "s,%S,$work/state,; s,%i,unit,; s,%f,$work/unit,
-  s/\${QUORUMFS_OPTIONS}/$(setting Environment | sed 's/^QUORUMFS_OPTIONS=//')/")"
+read -r -a command <<<"$(setting ExecStart | sed "
+  s,\${QUORUMFS_STORE},$(setting Environment=QUORUMFS_STORE),
+  s,\${QUORUMFS_OPTIONS},$(setting Environment=QUORUMFS_OPTIONS),
+  s,%S,$work/state,; s,%i,unit,; s,%f,$work/unit,")"
 if [ "$(id -u)" -ne 0 ]; then # allow_other
   skip "its command" "only root"
 else

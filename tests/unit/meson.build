@@ -20,7 +20,7 @@ test('partial_starts', executable('test_partial_starts', 'test_partial_starts.c'
 test('clock', executable('test_clock', 'test_clock.c', dependencies: cluster_dep), suite: 'unit', protocol: 'tap')
 test('placement', executable('test_placement', 'test_placement.c', dependencies: cluster_dep), suite: 'unit', protocol: 'tap')
 test('plan', executable('test_plan', 'test_plan.c', dependencies: cluster_dep), suite: 'unit', protocol: 'tap', timeout: 240)
-test('options', executable('test_options', 'test_options.c', '../../fs/mount/options.c',
+test('options', executable('test_options', 'test_options.c', options_src,
     dependencies: cluster_dep, include_directories: root_inc),
   suite: 'unit', protocol: 'tap')
 test('errno-map', executable('test_errno_map', 'test_errno_map.c', dependencies: fs_dep),

@@ -197,7 +197,7 @@ static void test_refused(void) {
       {"timeout=1s", "1s"},
       {"tombstone_grace=-1", "-1"},
       {"scrub_period=often", "often"},
-      {"engine=etcd", "not available in this build"},
+      {"engine=etcd", "needs the members"},
       {"engine=zookeeper", "zookeeper"},
       {"wibble", "'wibble'"},
       {"wibble=1", "'wibble="},
@@ -233,6 +233,84 @@ static void test_existing_store(void) {
   g_clear_error(&error);
 }
 
+#define ETCD "engine=etcd,endpoints=https://a:2379+https://[::1]:2379/,"
+
+static void test_etcd_defaults(void) {
+  g_autoptr(QfsOptions) options = parse(ETCD);
+  const QfsEtcdConfig *etcd = &options->engine.etcd;
+  const char *const endpoints[] = {"https://a:2379", "https://[::1]:2379", NULL};
+  g_assert_true(qfs_options_settle(options, NULL));
+  g_assert_cmpstrv(etcd->endpoints, endpoints);
+  g_assert_cmpstr(etcd->prefix, ==, "/quorumfs");
+  g_assert_true(etcd->lease_s == 10 && etcd->garbage_delay_s == 60 && etcd->compact_s == 300);
+  g_assert_true(options->engine.store == NULL && options->engine.nodes == 0);
+  g_assert_cmpuint(options->engine.timeout_ms, ==, 5000);
+  g_assert_true(qfs_options_has_fuse(options, "noatime"));
+}
+
+static void test_etcd_remembered(void) {
+  g_autoptr(QfsOptions) given =
+      parse(ETCD "prefix=/kv/,cacert=/a,cert=/b,key=c,user=d,password_file=/e,chunks=s3+https://f/"
+                 "g/h,chunks_region=i,chunks_cacert=/j,chunks_key_file=/"
+                 "k,read_leases,stale_reads=1,lease=2,garbage_delay=3,compact=4,relatime");
+  g_autofree char *list = qfs_options_others(given), *key = g_canonicalize_filename("c", NULL);
+  g_autoptr(QfsOptions) options = parse(list);
+  const QfsEtcdConfig *etcd = &options->engine.etcd;
+  g_autofree char *all = g_strdup_printf(
+      "%s %s %s %s %s %s %s %s %s %d %u %u %u %u", etcd->prefix, etcd->cacert, etcd->cert,
+      etcd->user, etcd->password_file, etcd->chunks, etcd->chunks_region, etcd->chunks_cacert,
+      etcd->chunks_key_file, etcd->read_leases, etcd->stale_reads_ms, etcd->lease_s,
+      etcd->garbage_delay_s, etcd->compact_s);
+  g_assert_cmpstr(all, ==, "/kv /a /b d /e s3+https://f/g/h i /j /k 1 1 2 3 4");
+  g_assert_cmpstr(etcd->key, ==, key);
+  g_assert_null(strstr(list, "key=c"));
+  g_assert_false(qfs_options_has_fuse(options, "noatime"));
+}
+
+static void test_etcd_refused(void) {
+  static const char *const cases[][2] = {
+      {"endpoints=http://a", "needs engine=etcd"},
+      {"read_leases", "needs engine=etcd"},
+      {"nodes=3," ETCD, "option nodes is for the embedded engine"},
+      {ETCD "faults", "does not apply"},
+      {ETCD "endpoints=a:2379", "expected URLs"},
+      {ETCD "endpoints=http://a+", "expected URLs"},
+      {ETCD "endpoints=http://a,http://b", "joined by '+'"},
+      {ETCD "endpoints=http://a+https://b", "or none"},
+      {ETCD "endpoints=http://a,cacert=/c", "https://"},
+      {ETCD "cert=/c", "need each other"},
+      {ETCD "password_file=/p", "needs user="},
+      {ETCD "chunks_region=r", "need chunks="},
+      {ETCD "chunks=s3+https://host", "BUCKET"},
+      {ETCD "prefix=/", "a path"},
+      {ETCD "lease=1", "from 2"},
+      {ETCD "garbage_delay=2", "from 3"},
+      {ETCD "lease", "needs a value"},
+      {ETCD "read_leases=1", "takes no value"},
+  };
+  for (gsize i = 0; i < G_N_ELEMENTS(cases); i++)
+    assert_refused(cases[i][0], cases[i][1]);
+}
+
+static void test_secrets(void) {
+  static const char *const lists[] = {"password=hunter2",
+                                      "user=me:hunter2",
+                                      "endpoints=https://me:hunter2@a",
+                                      "endpoints=https://me:hunter2,x@a",
+                                      "endpoints=https://a,https://me:hunter2@b",
+                                      "chunks=s3+https://me:hunter2@a/b",
+                                      "chunks=s3+https://a/b?key=hunter2",
+                                      "chunks_key_file=me:hunter2",
+                                      "secret_key=hunter2",
+                                      "key=-----BEGIN hunter2"};
+  for (gsize i = 0; i < G_N_ELEMENTS(lists); i++) {
+    g_autoptr(QfsOptions) options = qfs_options_new();
+    g_autoptr(GError) error = NULL;
+    g_assert_false(qfs_options_add(options, lists[i], &error));
+    g_assert_null(strstr(error->message, "hunter2"));
+  }
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/options/defaults", test_defaults);
@@ -247,5 +325,9 @@ int main(int argc, char **argv) {
   g_test_add_func("/fs/options/fstab-options-are-ignored", test_ignored);
   g_test_add_func("/fs/options/wrong-ones-are-refused-in-one-line", test_refused);
   g_test_add_func("/fs/options/an-existing-store-gives-the-defaults", test_existing_store);
+  g_test_add_func("/fs/options/etcd-has-its-own-defaults", test_etcd_defaults);
+  g_test_add_func("/fs/options/those-of-etcd-are-understood-and-remembered", test_etcd_remembered);
+  g_test_add_func("/fs/options/wrong-ones-of-etcd-are-refused", test_etcd_refused);
+  g_test_add_func("/fs/options/secrets-are-refused-and-not-repeated", test_secrets);
   return g_test_run();
 }
