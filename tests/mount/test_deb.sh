@@ -13,7 +13,8 @@ package=$build/quorumfs_${version}_$(dpkg --print-architecture).deb
 passes "makes a package with the version in its name" test -s "$package"
 field() { dpkg-deb -f "$package" "$1"; }
 is "$(field Package) $(field Version)" "quorumfs $version" "its fields"
-for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash libmicrohttpd fuse3; do
+for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash libmicrohttpd libcurl \
+  libnghttp2 libprotobuf-c glib-networking fuse3; do
   has ", $(field Depends)" ", $library" "it depends on $library"
 done
 is "$(dpkg-deb -c "$package" | grep -vcE '^[-dl][-rwx]{9} root/root .* \./(usr/.*)?$')" 0 "its files are root's, below /usr"
@@ -31,6 +32,7 @@ files() { (cd "$root" && find . -path ./var -prune -o ! -type d -print | sort); 
 in_root=(dpkg "--root=${root:?}" "--log=$work/dpkg.log")
 passes "dpkg installs it, with its dependencies" "${in_root[@]}" -i "$package"
 is "$(files)" "./usr/bin/quorumfs
+./usr/lib/quorumfs/quorumfs-etcd.so
 ./usr/lib/systemd/system/quorumfs@.service
 ./usr/sbin/mount.fuse.quorumfs
 ./usr/share/bash-completion/completions/quorumfs

@@ -23,7 +23,7 @@ grafana.json" "examples for Prometheus and Grafana"
 
 # With another prefix everything names the files that are there.
 passes "another prefix" meson setup --buildtype=release --prefix=/opt/any "$work/any" "$top"
-cp -p "$QUORUMFS" "$work/any/quorumfs"
+cp -p "$QUORUMFS" "$build/quorumfs-etcd.so" "$work/any"
 passes "install there" env DESTDIR="$work/there" meson install -C "$work/any" --no-rebuild
 any=$work/there/opt/any
 is "$(pages_named "$any")" "$(cd "$work/there" && find . -name '*.md' | sed 's/^\.//' | sort)" "the man page names the pages there"
