@@ -10,6 +10,7 @@ cluster_sources = files(
   'files/create.c',
   'files/directories.c',
   'files/files.c',
+  'files/import.c',
   'files/links.c',
   'files/remove.c',
   'files/rename.c',

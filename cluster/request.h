@@ -110,7 +110,7 @@ enum {
   /* `data` goes into the not yet published object `object` at `offset`; no record changes. With a
    * zero `object` a new one is made and returned. The object is dropped by an unfinished stage's
    * qfs_engine_discard, or becomes the value by a WRITE with REPLACE|STAGED. Offsets must be
-   * multiples of QFS_CHUNK_SIZE except that the last piece may have any length. */
+   * ascending multiples of QFS_CHUNK_SIZE. Gaps between pieces are holes, for IMPORT only. */
   QFS_WRITE_STAGE = 1 << 9,
   /* Of a value that exists, without `data`: the `length` bytes at `offset` become zeros, and
    * whatever chunk holds no others takes no space any more. */
@@ -124,7 +124,16 @@ enum {
   /* the user was told that it is done: it takes space that is kept for such on full disks */
   QFS_WRITE_PROMISED = 1 << 15,
   QFS_WRITE_ASK = 1 << 14, /* nothing is written: QFS_OK if `may` says so */
+  /* Alone or with STAGED: `key` gets `version`, a record of another store, if that is newer
+   * (qfs_import_order); else `superseded`. It may be of any kind but LINK. Its bytes are its tail,
+   * or the staged ones; the rest of its size is a hole. The requester minds floors. A hard link to
+   * the same file (qfs_is_same_file) stays one. QFS_EXISTS: a value would replace a hard link to
+   * another file; import a tombstone first. QFS_NOT_EMPTY: it would replace such a directory. */
+  QFS_WRITE_IMPORT = 1 << 20,
 };
+/* The file keeps its timestamp and times, and has to have the number of `version`: QFS_STALE. The
+ * new name replaces a file or tombstone that is older than `version`; else `superseded`. */
+enum { QFS_LINK_IMPORT = 1 << 0 };
 
 /* SETATTR: it follows from a change of another key (a directory's times): watchers are not told,
  * and a later ctime that is there already stays. */
@@ -229,7 +238,9 @@ struct QfsRequest {
   guint64 timestamp;
   guint64 if_timestamp;
   QfsObjectId object; /* STAGE: also an output */
+  QfsRecord *version; /* IMPORT */
   guint64 staged_size;
+  guint64 staged_holes;  /* STAGE, IMPORT: bytes in the gaps so far */
   guint64 staged_digest; /* of its bytes: the same for the same value */
   gint64 now_ns;         /* wall time of the call: becomes mtime and ctime of what changes */
   guint node;

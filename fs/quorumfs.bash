@@ -29,6 +29,7 @@ _quorumfs_options() {
   mount) echo '-o --options= -f --foreground -c --create --remove --reuse -q --quiet' ;;
   umount) echo '-l --lazy' ;;
   put | delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
+  copy) echo '-q --quiet -j --json' ;;
   get) echo '-j --json' ;;
   status | nodes | scrub | repair | gc | partition) echo '-j --json' ;;
   with) echo '-o --options=' ;;
@@ -63,7 +64,7 @@ _quorumfs() {
   local count first
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W 'mount umount put get delete status nodes top watch with gc scrub repair partition
+    COMPREPLY=($(compgen -W 'mount umount put get delete status nodes top watch with gc scrub repair partition copy
       --help --version' -- "$cur"))
     return
   fi
@@ -94,7 +95,7 @@ _quorumfs() {
     ;;
   nodes/2) COMPREPLY=($(compgen -W 'up down crash evict' -- "$cur")) ;;
   partition/1) COMPREPLY=($(compgen -W heal -- "$cur")) ;;
-  mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | repair/0 | partition/0)
+  mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | repair/0 | partition/0 | copy/[01])
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))

@@ -71,7 +71,7 @@ function __quorumfs_arguments
             __fish_complete_path $token
         case 'with*'
             __fish_complete_subcommand --fcs-skip=2
-        case '*0'
+        case '*0' copy1
             __fish_complete_directories $token
     end
 end

@@ -280,9 +280,10 @@ static char *find_mount_of(const char *dir) {
   return NULL;
 }
 
+/* The mount of a `quorumfs copy` does not count: it ends a moment after the command was killed. */
 static gboolean is_mounted(const char *dir) {
   g_autofree char *path = find_mount_of(dir);
-  return path != NULL;
+  return path != NULL && !qfs_temporary_has(path);
 }
 
 /* The process that has the store, or had it last; 0: it is not known. */
@@ -453,5 +454,17 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   qfs_log_flush();
   if (serve.held_up)
     _exit(status);
+  return status;
+}
+
+int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child) {
+  const pid_t parent = getpid();
+  QfsDaemon daemon = {0};
+  int status;
+  if (qfs_daemon_start(&daemon, FALSE, &status)) {
+    qfs_end_with_parent(parent);
+    exit(qfs_serve(options, point, &daemon, TRUE));
+  }
+  *out_child = daemon.process;
   return status;
 }

@@ -16,6 +16,10 @@ G_BEGIN_DECLS
  * there. */
 int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboolean quiet);
 
+/* The same, quietly, in a child that ends when this process does. Returns the exit status of the
+ * start. *out_child is 0 if there is none. */
+int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child);
+
 /* What is told to the user: "WHAT MOUNTPOINT", the store's directory and whether it is new, how to
  * unmount. Newly allocated. */
 char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,

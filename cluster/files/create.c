@@ -67,7 +67,7 @@ void qfs_rule_create(QfsTxn *txn) {
     return;
   QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
   if (request->kind == QFS_KIND_DIRECTORY)
-    record->digest = MAX(qfs_floor_after(last), BROKEN(floor_not_inherited) ? 0 : floor);
+    record->digest = MAX(qfs_floor_of(last), BROKEN(floor_not_inherited) ? 0 : floor);
   if (request->data != NULL) {
     qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
     record->attr.size = g_bytes_get_size(request->data);

@@ -16,11 +16,16 @@ gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor) {
   return TRUE;
 }
 
+gboolean qfs_has_entries(const QfsRecord *record) {
+  return record != NULL && record->number != 0 &&
+         (qfs_is_directory(record) || !qfs_record_exists(record));
+}
+
 /* Without the number of a directory nobody finds what was deleted in it. */
-guint64 qfs_floor_after(const QfsRecord *tombstone) {
-  if (tombstone == NULL)
+guint64 qfs_floor_of(const QfsRecord *record) {
+  if (record == NULL)
     return 0;
-  return tombstone->number != 0 ? tombstone->digest : tombstone->timestamp;
+  return qfs_has_entries(record) ? record->digest : record->timestamp;
 }
 
 gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {

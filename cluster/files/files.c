@@ -20,5 +20,10 @@ void qfs_files_decide(QfsTxn *txn) {
   };
   const QfsRequestType type = txn->request->type;
   g_assert(type < G_N_ELEMENTS(rules) && rules[type] != NULL);
-  rules[type](txn);
+  if (type == QFS_REQUEST_WRITE && (txn->request->flags & QFS_WRITE_IMPORT))
+    qfs_rule_import(txn);
+  else if (type == QFS_REQUEST_LINK && (txn->request->flags & QFS_LINK_IMPORT))
+    qfs_rule_import_link(txn);
+  else
+    rules[type](txn);
 }

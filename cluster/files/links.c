@@ -86,6 +86,16 @@ const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timesta
   return next;
 }
 
+gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name) {
+  if (!qfs_record_exists(name->file))
+    return TRUE;
+  const gboolean stays = has_other_names(name);
+  if (stays && name->file->timestamp == G_MAXUINT64)
+    return qfs_txn_refuse(txn, QFS_OVERFLOW);
+  qfs_name_drop(txn, name, name->file->timestamp + (stays ? 1 : 0));
+  return TRUE;
+}
+
 /* ---- LINK ---- */
 
 static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
@@ -106,6 +116,25 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 
+/* The arguments are the next timestamps of the file and of the new name. */
+static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint64 of_file,
+                     guint64 of_name) {
+  QfsRecord *file;
+  if (qfs_key_is_in(from->file->key, QFS_LINK_DIR)) {
+    file =
+        qfs_txn_put(txn, from->file, qfs_next_version(txn, from->file, from->file->key, of_file));
+    file->attr.nlink++;
+  } else {
+    g_autofree char *own = g_strdup_printf(QFS_LINK_DIR "/%" G_GUINT64_FORMAT, from->file->number);
+    file = qfs_txn_put(txn, NULL, qfs_next_version(txn, from->file, own, of_file));
+    file->attr.nlink = 2;
+    qfs_txn_put(txn, from->entry, qfs_record_new_link(from->key, file, of_file));
+  }
+  const QfsRecord *link = qfs_txn_put(txn, to->entry, qfs_record_new_link(to->key, file, of_name));
+  qfs_tell(txn, QFS_CHANGE_LINK, link, from->key);
+  qfs_txn_answer(txn, file, qfs_record_exists(to->file) ? to->file : NULL);
+}
+
 void qfs_rule_link(QfsTxn *txn) {
   QfsName from, to;
   guint64 timestamp;
@@ -113,17 +142,33 @@ void qfs_rule_link(QfsTxn *txn) {
       !qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
                             &timestamp))
     return;
-  QfsRecord *file;
-  if (qfs_key_is_in(from.file->key, QFS_LINK_DIR)) {
-    file = qfs_txn_put(txn, from.file, qfs_next_version(txn, from.file, from.file->key, timestamp));
-    file->attr.nlink++;
-  } else {
-    g_autofree char *own = g_strdup_printf(QFS_LINK_DIR "/%" G_GUINT64_FORMAT, from.file->number);
-    file = qfs_txn_put(txn, NULL, qfs_next_version(txn, from.file, own, timestamp));
-    file->attr.nlink = 2;
-    qfs_txn_put(txn, from.entry, qfs_record_new_link(from.key, file, timestamp));
-  }
-  const QfsRecord *link = qfs_txn_put(txn, to.entry, qfs_record_new_link(to.key, file, timestamp));
-  qfs_tell(txn, QFS_CHANGE_LINK, link, from.key);
-  qfs_txn_answer(txn, file, NULL);
+  add_name(txn, &from, &to, timestamp, timestamp);
+}
+
+static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
+  const QfsRecord *version = txn->request->version;
+  if (strcmp(txn->request->key, txn->request->key2) == 0)
+    return qfs_txn_refuse(txn, QFS_EXISTS);
+  if (!qfs_names_read(txn, from, to))
+    return FALSE;
+  if (!qfs_record_exists(from->entry) || qfs_is_directory(from->entry) ||
+      from->entry->number != version->number)
+    return qfs_txn_refuse(txn, QFS_STALE);
+  if (qfs_is_directory(to->entry) || (to->entry != NULL && to->entry->number == version->number))
+    return qfs_superseded(txn, to->entry, to->entry->timestamp);
+  if (!qfs_names_follow(txn, from, to))
+    return FALSE;
+  if (qfs_name_dangles(from))
+    return qfs_txn_refuse(txn, QFS_IO);
+  if (to->entry != NULL && version->timestamp <= qfs_name_timestamp(to))
+    return qfs_superseded(txn, to->entry, qfs_name_timestamp(to));
+  return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
+}
+
+/* T8 holds without a new timestamp: a LINK wins over a file, and more names win over fewer. */
+void qfs_rule_import_link(QfsTxn *txn) {
+  QfsName from, to;
+  if (read_importable(txn, &from, &to) && qfs_require_parent(txn, to.key, NULL) &&
+      qfs_name_drop_imported(txn, &to))
+    add_name(txn, &from, &to, from.file->timestamp, txn->request->version->timestamp);
 }

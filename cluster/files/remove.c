@@ -78,7 +78,7 @@ static void reserve_directory(QfsTxn *txn, const QfsRecord *entry) {
   /* It deletes nothing new, and is collected no sooner than what is deleted below it now. */
   QfsRecord *tombstone = tombstone_over(txn, entry, entry != NULL ? entry->timestamp : 1);
   tombstone->number = number;
-  tombstone->digest = qfs_floor_after(entry);
+  tombstone->digest = qfs_floor_of(entry);
   if (entry != NULL)
     tombstone->attr.ctime_ns = MAX(tombstone->attr.ctime_ns, entry->attr.ctime_ns + 1);
   qfs_txn_answer(txn, qfs_txn_put(txn, entry, tombstone), entry);

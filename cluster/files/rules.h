@@ -17,6 +17,9 @@ void qfs_rule_remove(QfsTxn *txn);  /* remove.c */
 void qfs_rule_rename(QfsTxn *txn);  /* rename.c */
 void qfs_rule_link(QfsTxn *txn);    /* links.c */
 
+void qfs_rule_import(QfsTxn *txn);      /* import.c */
+void qfs_rule_import_link(QfsTxn *txn); /* links.c */
+
 /* ---- names and their files: links.c ---- */
 
 /* A key, and what it leads to. Records are borrowed, and may be tombstones or NULL. */
@@ -41,17 +44,15 @@ gboolean qfs_name_is_outlived(const QfsTxn *txn, const QfsName *name);
 /* Writes what becomes of the file when this name goes; the caller writes the name. Returns the
  * file's next version, borrowed; NULL: the file is gone. */
 const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timestamp);
+/* The same for an import. The file's timestamp grows by 1 only, so that later versions from the
+ * other store still win. QFS_OVERFLOW. */
+gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name);
 
 /* ---- directories: directories.c ---- */
 
-static inline gboolean qfs_is_directory(const QfsRecord *record) {
-  return record != NULL && record->kind == QFS_KIND_DIRECTORY;
-}
 /* F1. The directory of `key` has to exist: QFS_NOT_FOUND. *out_floor (may be NULL) is the timestamp
  * up to which everything in it counts as deleted; 0: nothing does. */
 gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor);
-/* F4. The floor that a tombstone (or NULL) leaves to the next directory of its name. */
-guint64 qfs_floor_after(const QfsRecord *tombstone);
 /* F1. QFS_NOT_EMPTY. */
 gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory);
 /* F1. `moved` must not get below itself at `key`: QFS_INVALID. */

@@ -29,6 +29,11 @@ int cli_repair(int argc, char **argv);
 int cli_watch(int argc, char **argv);
 int cli_top(int argc, char **argv);
 int cli_with(int argc, char **argv);
+int cli_copy(int argc, char **argv);
+
+/* As `quorumfs mount -q -c --remove -o LIST PATH`, but the daemon is a child that ends when this
+ * process does. `existing`: no store is made. Exit status; *out_daemon is 0 if none was started. */
+int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon);
 
 /* What went wrong, for scripts: cli_error.c has the words. */
 typedef enum {

@@ -76,6 +76,8 @@ static const char description[] =
 typedef struct {
   char **lists; /* of -o */
   gboolean foreground, create, remove, reuse, quiet;
+  gboolean existing;
+  pid_t *out_child; /* of cli_mount_briefly; else NULL */
 } Flags;
 
 static int usage_error(GError *error) {
@@ -396,6 +398,8 @@ static int mount_at(const Flags *flags, const char *path) {
     return CLI_USAGE;
   if (!parse_options(flags, options, path, &error))
     return usage_error(error);
+  options->existing |= flags->existing;
+  options->is_brief = flags->out_child != NULL;
   g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, flags->create, &error);
   if (point == NULL)
     return usage_error(error);
@@ -410,11 +414,24 @@ static int mount_at(const Flags *flags, const char *path) {
     note_other_size(options);
   if (!check_fuse(options, point->path) || !open_log(options->log, point->path))
     return CLI_USAGE;
+  if (options->is_brief)
+    return qfs_serve_in_child(options, point, flags->out_child);
   QfsDaemon daemon;
   int status;
   if (!qfs_daemon_start(&daemon, flags->foreground, &status))
     return status;
   return qfs_serve(options, point, &daemon, flags->quiet);
+}
+
+int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon) {
+  char *lists[] = {(char *)list, NULL};
+  *out_daemon = 0;
+  return mount_at(&(Flags){.lists = lists,
+                           .create = TRUE,
+                           .remove = TRUE,
+                           .existing = existing,
+                           .out_child = out_daemon},
+                  path);
 }
 
 int cli_mount(int argc, char **argv) {

@@ -16,7 +16,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -29,13 +28,6 @@ static volatile pid_t command_pid;
 static void pass_on(int number) {
   if (command_pid > 0)
     kill(command_pid, number);
-}
-
-/* The child ends when its parent does, also when that happens before this call. */
-static void end_with_parent(pid_t parent) {
-  prctl(PR_SET_PDEATHSIG, SIGTERM);
-  if (getppid() != parent)
-    _exit(WITH_FAILED);
 }
 
 static int wait_for(pid_t pid) {
@@ -51,7 +43,7 @@ static int run_command(char **command, const char *path) {
   g_setenv("QUORUMFS", path, TRUE);
   command_pid = fork();
   if (command_pid == 0) {
-    end_with_parent(parent);
+    qfs_end_with_parent(parent);
     signal(SIGPIPE, SIG_DFL);
     execvp(command[0], command);
     const int error = errno;
@@ -72,9 +64,6 @@ static int run_command(char **command, const char *path) {
 
 /* Serves until this process ends it. FALSE: an error was printed. */
 static gboolean start_daemon(QfsOptions *options, const char *path, pid_t *out_pid) {
-  const pid_t parent = getpid();
-  QfsDaemon daemon;
-  int status;
   GError *error = NULL;
   g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, TRUE, &error);
   if (point == NULL) {
@@ -82,12 +71,7 @@ static gboolean start_daemon(QfsOptions *options, const char *path, pid_t *out_p
     g_error_free(error);
     return FALSE;
   }
-  if (qfs_daemon_start(&daemon, FALSE, &status)) {
-    end_with_parent(parent);
-    exit(qfs_serve(options, point, &daemon, TRUE));
-  }
-  *out_pid = daemon.process;
-  return status == CLI_OK;
+  return qfs_serve_in_child(options, point, out_pid) == CLI_OK;
 }
 
 static int run_with(char **lists, char **command) {
@@ -105,7 +89,7 @@ static int run_with(char **lists, char **command) {
     g_error_free(error);
     return WITH_FAILED;
   }
-  g_autofree char *path = g_build_filename(options->temporary, "kv", NULL);
+  g_autofree char *path = g_build_filename(options->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
   int status = WITH_FAILED;
   pid_t daemon = 0;
   if (start_daemon(options, path, &daemon)) {

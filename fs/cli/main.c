@@ -17,7 +17,7 @@ static const Command commands[] = {
     {"get", cli_get},     {"delete", cli_delete},       {"status", cli_status},
     {"nodes", cli_nodes}, {"partition", cli_partition}, {"gc", cli_gc},
     {"scrub", cli_scrub}, {"repair", cli_repair},       {"watch", cli_watch},
-    {"top", cli_top},     {"with", cli_with},
+    {"top", cli_top},     {"with", cli_with},           {"copy", cli_copy},
 };
 
 static const char help[] =
@@ -41,6 +41,7 @@ static const char help[] =
     "  scrub PATH                           verifies every byte of every replica, mends what is "
     "bad\n"
     "  repair PATH                          compares all replicas, mends what differs\n"
+    "  copy SOURCE TARGET                   copies a whole store into another; resumable\n"
     "  with [-o OPTIONS] COMMAND...         runs a command with a temporary store, for tests\n"
     "  partition PATH [GROUPS|heal]         parts the links between nodes, for tests\n"
     "\n"

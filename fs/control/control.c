@@ -2,6 +2,7 @@
  * writing do. */
 #include "fs/control/control_private.h"
 
+#include "fs/control/control_copy.h"
 #include "fs/control/control_verdict.h"
 #include "fs/util/errno_map.h"
 #include "fs/util/log.h"
@@ -23,6 +24,7 @@ typedef enum {
   ENTRY_LAST_ERROR,
   ENTRY_LOG,
   ENTRY_RPC,
+  ENTRY_COPY,
   ENTRY_NODES,
   ENTRY_NODE,
   ENTRY_STATE,
@@ -45,6 +47,7 @@ struct QfsControlFile {
   gboolean writer;
   GBytes *text;            /* what reads return; NULL for rpc */
   ControlRpc *rpc;         /* ENTRY_RPC */
+  ControlCopy *copy;       /* ENTRY_COPY */
   QfsEventsReader *events; /* ENTRY_EVENTS */
   QfsWatcher *watcher;     /* ... of another user: `events` is his; else NULL */
   QfsRecord *record;       /* ENTRY_KEY */
@@ -237,6 +240,7 @@ static Entry parse_path(QfsControl *control, const char *path, guint *out_node) 
       {"last-error", ENTRY_LAST_ERROR},
       {"log", ENTRY_LOG},
       {"rpc", ENTRY_RPC},
+      {"copy", ENTRY_COPY},
       {"nodes", ENTRY_NODES},
       {"partition", ENTRY_PARTITION},
       {"metrics", ENTRY_METRICS},
@@ -280,6 +284,8 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_DROP:
   case ENTRY_PARTITION:
     return S_IFREG | 0644;
+  case ENTRY_COPY:
+    return S_IFREG | 0600;
   case ENTRY_RPC:
     return S_IFREG | 0666;
   }
@@ -293,7 +299,7 @@ guint64 qfs_control_size(QfsControl *control, const char *path) {
 char **qfs_control_list(QfsControl *control, const char *path) {
   static const char *const root[] = {"status", "status.json", "metrics", "last-error", "rpc",
                                      "nodes",  "partition",   "gc",      "scrub",      "repair",
-                                     "events", "log",         NULL};
+                                     "events", "log",         "copy",    NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
   switch (parse_path(control, path, &node)) {
@@ -434,6 +440,8 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
     file->writer = writer;
     if (rpc != NULL) {
       file->rpc = rpc;
+    } else if (entry == ENTRY_COPY) {
+      file->copy = control_copy_new(control, writer);
     } else if (entry == ENTRY_EVENTS) {
       file->watcher = watcher;
       file->events =
@@ -454,6 +462,8 @@ void qfs_control_close(QfsControlFile *file) {
     g_bytes_unref(file->text);
   if (file->rpc != NULL)
     control_rpc_free(file->rpc);
+  if (file->copy != NULL)
+    control_copy_free(file->copy);
   if (file->watcher != NULL)
     qfs_watchers_leave(file->watcher);
   else
@@ -472,10 +482,16 @@ char *qfs_control_rpc_key(QfsControlFile *file, gboolean *out_deletes) {
   return file->rpc != NULL ? control_rpc_key(file->rpc, out_deletes) : NULL;
 }
 
+ControlCopy *qfs_control_copy_of(QfsControlFile *file) {
+  return file->copy;
+}
+
 void qfs_control_read(QfsControlFile *file, off_t offset, gsize size, QfsControlReadDone done,
                       gpointer user_data) {
   if (file->rpc != NULL) {
     control_rpc_read(file->rpc, offset, size, done, user_data);
+  } else if (file->copy != NULL) {
+    control_copy_read(file->copy, offset, size, done, user_data);
   } else if (file->events != NULL) {
     GBytes *data = NULL;
     int error = qfs_events_read(file->events, (guint64)MAX(offset, 0), size, &data);
@@ -580,6 +596,12 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
   g_autoptr(GBytes) owned G_GNUC_UNUSED = data;
   if (file->rpc != NULL) {
     control_rpc_write(file->rpc, data, done, user_data);
+    return;
+  }
+  if (file->copy != NULL) {
+    const gsize len = g_bytes_get_size(data);
+    const int error = control_copy_write(file->copy, g_bytes_get_data(data, NULL), len);
+    done(error, error == 0 ? len : 0, user_data);
     return;
   }
   QfsNodeAction action;

@@ -25,6 +25,8 @@
  * read drops everything.
  * A key that is created gets the owner, mode and access lists that open(2) would give it.
  *
+ * `copy` is for `quorumfs copy`: control_copy.h.
+ *
  * `events` tells acknowledged changes: events.h; to other users than the one who mounted the store,
  * and root, those that they may see: watchers.h. All other names are for these two: `log`,
  * `last-error`, the busiest keys and why a node failed. What is told has no control characters but

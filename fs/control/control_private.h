@@ -67,6 +67,14 @@ gboolean control_faults_allowed(QfsControl *control, const char *path);
  * borrowed. */
 int control_fault_write(QfsControl *control, ControlFault fault, guint node, GBytes *data);
 
+/* control_rpc.c: from begin to end `key` is called `path` (may be NULL); both are borrowed. */
+typedef struct {
+  GList link; /* in control->sent */
+  const char *key, *path;
+} ControlSent;
+void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key, const char *path);
+void control_sent_end(QfsControl *control, ControlSent *sent);
+
 /* control_rpc.c: one request of the command line. Calls on one object never overlap. */
 typedef struct ControlRpc ControlRpc;
 /* NULL: other users have CONTROL_RPC_OTHERS_MAX open already, each of which takes memory. */

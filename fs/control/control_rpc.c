@@ -42,7 +42,7 @@ struct ControlRpc {
   guint64 timestamp, if_timestamp;
   QfsObjectId object;
   guint64 staged_size, staged_digest;
-  GList sent;          /* in control->sent */
+  ControlSent sent;
   gboolean publishing; /* `object` is the engine's from here on, unless it is refused for certain */
   int error;           /* what the handle failed with; it stays */
   GBytes *answer;
@@ -337,12 +337,25 @@ static void answer_with(ControlRpc *rpc, char *answer) { /* taken over */
   leave(rpc, 0);
 }
 
+void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key, const char *path) {
+  *sent = (ControlSent){.link.data = sent, .key = key, .path = path};
+  g_mutex_lock(&control->sent_lock);
+  g_queue_push_tail_link(&control->sent, &sent->link);
+  g_mutex_unlock(&control->sent_lock);
+}
+
+void control_sent_end(QfsControl *control, ControlSent *sent) {
+  g_mutex_lock(&control->sent_lock);
+  g_queue_unlink(&control->sent, &sent->link);
+  g_mutex_unlock(&control->sent_lock);
+}
+
 char *control_rpc_path(QfsControl *control, const char *key) {
   char *path = NULL;
   g_mutex_lock(&control->sent_lock);
   for (const GList *link = control->sent.head; link != NULL && path == NULL; link = link->next)
-    if (strcmp(((const ControlRpc *)link->data)->key, key) == 0)
-      path = g_strdup(((const ControlRpc *)link->data)->path);
+    if (strcmp(((const ControlSent *)link->data)->key, key) == 0)
+      path = g_strdup(((const ControlSent *)link->data)->path);
   g_mutex_unlock(&control->sent_lock);
   return path;
 }
@@ -350,9 +363,7 @@ char *control_rpc_path(QfsControl *control, const char *key) {
 static void published(QfsRequest *request, gpointer user_data) {
   ControlRpc *rpc = user_data;
   QfsControl *control = rpc->control;
-  g_mutex_lock(&control->sent_lock);
-  g_queue_unlink(&control->sent, &rpc->sent);
-  g_mutex_unlock(&control->sent_lock);
+  control_sent_end(control, &rpc->sent);
   int error = qfs_status_to_errno(request->status);
   gboolean perhaps_applied = request->status == QFS_OK || request->status == QFS_UNKNOWN;
   if (!perhaps_applied || request->superseded)
@@ -420,10 +431,7 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
     }
     rpc->publishing = TRUE;
   }
-  rpc->sent.data = rpc;
-  g_mutex_lock(&rpc->control->sent_lock);
-  g_queue_push_tail_link(&rpc->control->sent, &rpc->sent);
-  g_mutex_unlock(&rpc->control->sent_lock);
+  control_sent_begin(rpc->control, &rpc->sent, rpc->key, rpc->path);
   qfs_engine_submit(rpc->control->engine, request);
 }
 

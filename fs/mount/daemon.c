@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -71,6 +72,12 @@ gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_statu
   daemon->pipe_fd = fds[1];
   setsid();
   return TRUE;
+}
+
+void qfs_end_with_parent(pid_t parent) {
+  prctl(PR_SET_PDEATHSIG, SIGTERM);
+  if (getppid() != parent)
+    _exit(CLI_FAILED);
 }
 
 static gboolean report(QfsDaemon *daemon, int status, const char *text) {

@@ -20,6 +20,9 @@ typedef struct {
 /* Returns in the process that is to serve. FALSE: *out_status is the exit status of this one. */
 gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_status);
 
+/* For a child: it gets SIGTERM when `parent` ends, and exits at once if that has happened. */
+void qfs_end_with_parent(pid_t parent);
+
 /* Start is over: `text` goes to standard output. In the background, standard input, output and
  * error become /dev/null and the log goes to the system. FALSE: the parent is gone, nobody wants
  * the mount. */

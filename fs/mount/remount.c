@@ -45,14 +45,26 @@ int qfs_remount_daemon(const QfsMount *mount) {
   return dir != NULL ? daemon_in(dir) : 0;
 }
 
+/* One option each; none if nothing is remembered. */
+static char **read_items(const char *store) {
+  g_autofree char *path = file_in(store), *text = qfs_plain_read(path, OPTIONS_BYTES_MAX);
+  return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
+}
+
+char *qfs_remount_limits(const char *store) {
+  g_auto(GStrv) items = read_items(store);
+  GString *limits = g_string_new(NULL);
+  for (char **item = items; *item != NULL; item++)
+    if (g_regex_match_simple("^(size|timeout|tombstone_grace)=\\w+$", *item, G_REGEX_RAW, 0))
+      g_string_append_printf(limits, "%s%s", limits->len > 0 ? "," : "", *item);
+  return g_string_free(limits, FALSE);
+}
+
 char *qfs_remount_dropped(const QfsOptions *options) {
   if (options->is_etcd)
     return NULL;
-  g_autofree char *path = file_in(options->engine.store), *now = qfs_options_others(options);
-  g_autofree char *former = qfs_plain_read(path, OPTIONS_BYTES_MAX);
-  if (former == NULL)
-    return NULL;
-  g_auto(GStrv) items = g_regex_split_simple("(?<!\\\\),", former, G_REGEX_RAW, 0);
+  g_autofree char *now = qfs_options_others(options);
+  g_auto(GStrv) items = read_items(options->engine.store);
   g_autoptr(GString) dropped = g_string_new(NULL);
   for (char **item = items; *item != NULL; item++) {
     g_autofree char *name = g_strndup(*item, strspn(*item, G_CSET_a_2_z "_"));
@@ -72,6 +84,8 @@ static void write_in(const char *dir, const char *name, const char *text) {
 }
 
 void qfs_remount_remember(const QfsOptions *options, const char *mountpoint) {
+  if (options->is_brief)
+    return;
   g_autofree char *text = qfs_options_others(options);
   if (!options->is_etcd) {
     write_in(options->engine.store, "options", text);

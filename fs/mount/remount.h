@@ -22,6 +22,9 @@ void qfs_remount_forget(const char *mountpoint, int daemon);
 gboolean qfs_mount_is_etcd(const QfsMount *mount);
 /* The process that serves `mount`, or did so last; 0: not known. Asks no daemon. */
 int qfs_remount_daemon(const QfsMount *mount);
+/* For -o: what the last mount of `store` said of size=, timeout= and tombstone_grace=; newly
+ * allocated, perhaps empty. */
+char *qfs_remount_limits(const char *store);
 
 /* For -o: the store of the dead mount `mount`, and the other options if the caller mounted it;
  * newly allocated. NULL: the store is not known. */

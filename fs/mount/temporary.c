@@ -47,6 +47,14 @@ static void unmount_below(const char *dir) {
   }
 }
 
+void qfs_temporary_remove_mountpoint(const char *dir) {
+  g_autofree char *path = g_build_filename(dir, QFS_TEMPORARY_MOUNTPOINT, NULL);
+  if (qfs_mountpoint_is_dead(path))
+    unmount_below(dir);
+  rmdir(path);
+  rmdir(dir);
+}
+
 static gboolean is_ours(const char *name) {
   return g_str_has_prefix(name, PREFIX) && strlen(name) == strlen(PREFIX) + SUFFIX_LEN;
 }
@@ -54,14 +62,6 @@ static gboolean is_ours(const char *name) {
 gboolean qfs_temporary_has(const char *path) {
   g_autofree char *dir = g_path_get_dirname(path), *name = g_path_get_basename(dir);
   return is_ours(name);
-}
-
-/* All that `quorumfs with` has there if the store is in etcd. */
-static void remove_mountpoint(const char *dir) {
-  g_autofree char *path = g_build_filename(dir, "kv", NULL);
-  if (qfs_mountpoint_is_dead(path))
-    unmount_below(dir);
-  rmdir(path);
 }
 
 /* What killed processes left. */
@@ -79,8 +79,7 @@ static void remove_abandoned(void) {
       unmount_below(path);
       qfs_temporary_remove(path);
     } else {
-      remove_mountpoint(path);
-      rmdir(path); /* its maker, if it lives, makes another one */
+      qfs_temporary_remove_mountpoint(path); /* its maker, if it lives, makes another one */
     }
     close(fd);
   }

@@ -18,4 +18,8 @@ gboolean qfs_temporary_has(const char *path);
 /* Removes `dir` with all that is in it, but for what is mounted there. Accepts NULL. */
 void qfs_temporary_remove(const char *dir);
 
+#define QFS_TEMPORARY_MOUNTPOINT "kv"
+/* Removes a `dir` that has no store, but at most that mountpoint, whose daemon has ended. */
+void qfs_temporary_remove_mountpoint(const char *dir);
+
 G_END_DECLS

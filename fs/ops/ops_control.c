@@ -90,9 +90,13 @@ static void read_done(int error, GBytes *data, gpointer user_data) {
     qfs_call_reply_data(call);
 }
 
+void qfs_control_read_now(QfsCall *call) {
+  qfs_control_read(call->handle->control, (off_t)call->offset, call->size, read_done, call);
+}
+
 void qfs_control_read_call(QfsCall *call) {
-  if (!qfs_rpc_read_call(call))
-    qfs_control_read(call->handle->control, (off_t)call->offset, call->size, read_done, call);
+  if (!qfs_rpc_read_call(call) && !qfs_copy_read_call(call))
+    qfs_control_read_now(call);
 }
 
 /* Files other than control files are always ready, as everywhere. */

@@ -21,12 +21,20 @@ int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit
 
 /* ops_rpc.c: call->handle, size, offset. FALSE: the read changes nothing. */
 gboolean qfs_rpc_read_call(QfsCall *call);
+/* The same for any read that changes `key`, which is taken over. */
+void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
 /* fits QfsControlChanged */
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs);
+
+/* ops_copy.c. FALSE: it is no request of `quorumfs copy`, and was not answered. */
+gboolean qfs_copy_read_call(QfsCall *call);
+gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command, const void *in,
+                        gsize in_len);
 
 void qfs_control_lookup(QfsCall *call);    /* call->dir, call->name */
 void qfs_control_open_call(QfsCall *call); /* call->inode, call->fi */
 void qfs_control_read_call(QfsCall *call); /* call->handle, size, offset */
+void qfs_control_read_now(QfsCall *call);  /* the same, when the mount has nothing to prepare */
 void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle,
                            struct fuse_pollhandle *ph); /* any handle; takes `ph` over */
 void qfs_control_write_call(QfsCall *call);             /* call->handle, data, offset */

@@ -79,19 +79,23 @@ static void run_rpc(QfsCall *call) {
 }
 
 gboolean qfs_rpc_read_call(QfsCall *call) {
-  QfsFs *fs = call->fs;
   gboolean deletes = FALSE;
   char *key = qfs_control_rpc_key(call->handle->control, &deletes);
   if (key == NULL)
     return FALSE;
-  call->operation = deletes ? QFS_OPERATION_DELETE : QFS_OPERATION_PUT;
+  qfs_rpc_change_call(call, deletes ? QFS_OPERATION_DELETE : QFS_OPERATION_PUT, key);
+  return TRUE;
+}
+
+void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
+  QfsFs *fs = call->fs;
+  call->operation = operation;
   g_mutex_lock(&fs->lock);
   qfs_inode_unref_locked(fs, g_steal_pointer(&call->inode));
   g_mutex_unlock(&fs->lock);
   call->name = key;
   call->run = run_rpc;
   run_rpc(call);
-  return TRUE;
 }
 
 /* --- after: names are forgotten --- */
@@ -123,6 +127,12 @@ static GSList *replaced_locked(QfsFs *fs, QfsInode *inode, QfsRecord *last) {
   return qfs_former_begin_locked(inode, last);
 }
 
+/* Is it the file that `quorumfs copy` gave another name? */
+static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
+  return request != NULL && request->type == QFS_REQUEST_LINK && request->status == QFS_OK &&
+         inode->record != NULL && inode->record->number == request->record->number;
+}
+
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
   QfsFs *fs = data;
   gboolean own = *key == '/'; /* the file's, of a file with several names */
@@ -139,11 +149,16 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     qfs_inode_clear_debts_locked(inode);
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
+  } else if (inode != NULL && was_linked(inode, request)) {
+    qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+    inode->known = QFS_KNOWN_NOTHING;
+    qfs_notify_attr(fs->notify, inode->ino);
   } else if (inode != NULL && S_ISREG(inode->mode)) {
     pins = replaced_locked(fs, inode, request != NULL ? request->replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;
     inode->changes++;
+    qfs_notify_attr(fs->notify, inode->ino);
     qfs_names_drop_link_locked(fs, key); /* it may not be a link any more */
   }
   g_mutex_unlock(&fs->lock);

@@ -14,6 +14,7 @@ mount_tests = {
   'lifecycle': 300,
   'umount': 300,
   'with': 300,
+  'copy': 400,
   'recipes': 300,
   'documents': 300,
   'incidents': 600,

@@ -54,6 +54,7 @@ is "$(getfacl -cp ~/kv/colour)" "$lists" "what comes back from the archive is op
 tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
 is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "so it is with every command for tar and rsync"
 play_section fs/doc/operating.md "Maintain"
+play_section fs/doc/operating.md "Copy a store"
 quorumfs umount ~/kv
 at_boot=$(sed -n 's/^    @reboot //p' fs/doc/operating.md)
 env -i HOME="$HOME" LOGNAME=me SHELL=/bin/sh PATH=/usr/bin:/bin sh -c "$at_boot" # as cron(8) does

@@ -77,13 +77,13 @@ fails_with 1 "no quorumfs store is mounted" "umount of what is not mounted" "$QU
 is "$(cd "$work" && find . -path ./log -prune -o -path ./pids -prune -o -printf '%p\n' | sort | tr '\n' ' ')" \
   ". ./file ./full ./full/x ./mnt " "nothing was made"
 
-for command in "" mount umount put get delete status nodes top watch gc scrub repair partition; do
+for command in "" mount umount put get delete status nodes top watch gc scrub repair partition copy; do
   # shellcheck disable=SC2086
   output=$(limited 10 "$QUORUMFS" $command --help)
   is "$?" 0 "quorumfs $command --help"
   has "$output" "Usage" "quorumfs $command --help tells the usage"
 done
-for command in "" mount umount put get delete status nodes top watch gc scrub repair partition; do
+for command in "" mount umount put get delete status nodes top watch gc scrub repair partition copy; do
   # shellcheck disable=SC2086
   has "$(limited 10 "$QUORUMFS" $command --version)" "quorumfs 0." "quorumfs $command --version"
 done

@@ -18,7 +18,7 @@ FLOORS = [
     "cluster/replicas/recovery", "cluster/replicas/runtime",
     "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/requests", "cluster/etcd",
     "cluster/etcd/client/generated", "cluster/etcd/client", "cluster/etcd/runtime",
-    "fs/util", "fs/mount", "fs/kernel", "fs/control", "fs/ops", "fs", "fs/cli",
+    "fs/util", "fs/mount", "fs/kernel", "fs/control", "fs/ops", "fs", "fs/copy", "fs/cli",
 ]
 SHARED = "cluster/replicas"  # the coordinator itself, which all its rooms belong to
 LISTED = "tests/unit/upward_calls.txt"

@@ -38,7 +38,8 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
   const gsize len = g_bytes_get_size(request->data);
   if (!qfs_space_for(c, op, object.placement, len))
     return;
-  if (c->config.size_max != 0 && request->offset + len > c->config.size_max) {
+  if (c->config.size_max != 0 &&
+      request->offset - request->staged_holes + len > c->config.size_max) {
     qfs_op_finish(c, op, QFS_NO_SPACE); /* it can never be published */
   } else if (len == 0) {
     request->object = object;

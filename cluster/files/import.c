@@ -1,0 +1,117 @@
+/* import.c - QFS_WRITE_IMPORT: a version from another store keeps its timestamp and attributes.
+ *
+ * Numbers, counts of names and chunks belong to a store, so this store gives its own.
+ */
+#include "cluster/files/rules.h"
+
+#define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
+
+static int kind_rank(const QfsRecord *record) {
+  return qfs_record_exists(record) ? (int)record->kind : G_MAXINT;
+}
+
+int qfs_import_order(const QfsRecord *version, const QfsRecord *stored) {
+  if (stored == NULL)
+    return 1;
+  if (version->timestamp != stored->timestamp)
+    return COMPARE(version->timestamp, stored->timestamp);
+  if (version->kind != stored->kind)
+    return COMPARE(kind_rank(version), kind_rank(stored));
+  if (version->digest != stored->digest)
+    return COMPARE(version->digest, stored->digest);
+  /* QFS_REMOVE_PLACE numbers a tombstone, or renews it, and leaves its timestamp. */
+  return !qfs_record_exists(version) && version->number != 0 &&
+         (stored->number == 0 || version->attr.ctime_ns > stored->attr.ctime_ns);
+}
+
+gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b) {
+  return qfs_record_exists(a) && qfs_record_exists(b) && a->kind == b->kind &&
+         a->attr.btime_ns == b->attr.btime_ns;
+}
+
+/* A hard link gives way to another file only at a later timestamp. */
+static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks) {
+  const QfsRecord *version = txn->request->version;
+  const guint64 stored = qfs_name_timestamp(name);
+  const gboolean is_newer = !unlinks                     ? qfs_import_order(version, name->file) > 0
+                            : qfs_record_exists(version) ? version->timestamp > stored
+                                                         : version->timestamp >= stored;
+  return is_newer || qfs_superseded(txn, qfs_name_dangles(name) ? name->entry : name->file, stored);
+}
+
+/* F1. */
+static gboolean require_tree(QfsTxn *txn, const QfsName *name) {
+  const QfsRecord *version = txn->request->version;
+  if (!qfs_record_exists(name->entry))
+    return !qfs_record_exists(version) || qfs_require_parent(txn, name->key, NULL);
+  return !qfs_is_directory(name->entry) || qfs_is_directory(version) ||
+         qfs_require_empty(txn, name->entry);
+}
+
+/* F4. Directories and tombstones inherit the number and the floor of the name's last directory. */
+static gboolean inherits(const QfsRecord *version, const QfsRecord *base) {
+  return qfs_has_entries(base) && (qfs_is_directory(version) || !qfs_record_exists(version));
+}
+
+static gboolean choose_number(QfsTxn *txn, const QfsRecord *base, guint64 *out) {
+  const QfsRecord *version = txn->request->version;
+  *out = inherits(version, base) || qfs_is_same_file(version, base) ? base->number : 0;
+  return *out != 0 || (!qfs_record_exists(version) && version->number == 0) ||
+         qfs_choose_number(txn, out);
+}
+
+static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
+  const QfsRequest *request = txn->request;
+  const QfsRecord *version = request->version;
+  QfsRecord *record = qfs_record_new(base != NULL ? base->key : request->key);
+  record->number = number;
+  record->kind = version->kind;
+  record->timestamp = version->timestamp;
+  record->digest =
+      inherits(version, base) ? MAX(qfs_floor_of(version), base->digest) : version->digest;
+  record->attr = version->attr;
+  record->attr.nlink = qfs_is_same_file(version, base) ? base->attr.nlink : 0;
+  qfs_set_bytes(&record->xattrs, g_bytes_ref(version->xattrs));
+  if (!qfs_record_exists(version)) /* its grace period begins anew */
+    record->attr.ctime_ns = MAX(version->attr.ctime_ns, txn->ops->wall_ns(txn));
+  if (request->flags & QFS_WRITE_STAGED) {
+    record->object = request->object;
+    record->tail_offset = request->staged_size;
+    record->attr.holes = record->attr.size - request->staged_size + request->staged_holes;
+    txn->ops->name_chunks(txn, record, base);
+  } else {
+    qfs_set_bytes(&record->tail, g_bytes_ref(version->tail));
+    if (record->kind == QFS_KIND_VALUE)
+      record->attr.holes = record->attr.size - g_bytes_get_size(record->tail);
+  }
+  return record;
+}
+
+static QfsChangeKind event_of(const QfsRecord *record, const QfsRecord *base) {
+  if (!qfs_record_exists(record))
+    return QFS_CHANGE_DELETE;
+  return qfs_is_directory(record) && qfs_is_directory(base) ? QFS_CHANGE_ATTR
+                                                            : qfs_change_of_making(record->kind);
+}
+
+void qfs_rule_import(QfsTxn *txn) {
+  const QfsRecord *version = txn->request->version;
+  QfsName name;
+  if (!qfs_name_read(txn, &name))
+    return;
+  const gboolean unlinks = name.file != name.entry && !qfs_is_same_file(version, name.file);
+  const QfsRecord *base = unlinks ? name.entry : name.file;
+  guint64 number;
+  if (!require_newer(txn, &name, unlinks) || !require_tree(txn, &name) ||
+      !choose_number(txn, base, &number))
+    return;
+  if (unlinks && version->kind == QFS_KIND_VALUE) { /* engines admit bytes in single writes only */
+    qfs_txn_refuse(txn, QFS_EXISTS);
+    return;
+  }
+  if (unlinks && !qfs_name_drop_imported(txn, &name))
+    return;
+  const QfsRecord *record = qfs_txn_put(txn, base, imported(txn, base, number));
+  qfs_tell(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
+  qfs_txn_answer(txn, record, name.file);
+}
