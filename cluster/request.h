@@ -135,9 +135,14 @@ enum {
  * new name replaces a file or tombstone that is older than `version`; else `superseded`. */
 enum { QFS_LINK_IMPORT = 1 << 0 };
 
-/* SETATTR: it follows from a change of another key (a directory's times): watchers are not told,
- * and a later ctime that is there already stays. */
-enum { QFS_SETATTR_IMPLIED = 1 << 0 };
+enum {
+  /* It follows from a change of another key (a directory's times): watchers are not told, and a
+   * later ctime that is there already stays. */
+  QFS_SETATTR_IMPLIED = 1 << 0,
+  QFS_SETATTR_LATER_WINS = 1 << 1, /* nothing changes if both mtime and ctime are later already */
+  /* only if the extended attributes are `xattrs`: QFS_STALE, `record` */
+  QFS_SETATTR_IF_XATTRS = 1 << 2,
+};
 
 enum {
   QFS_REMOVE_ANY = 0,                /* API delete: an absent key gets a tombstone and succeeds */
@@ -229,6 +234,9 @@ struct QfsRequest {
   /* GET; WRITE CREATE, CREATE: of the file that is made, by qfs_engine_number; 0: a new one.
    * SETATTR: of the file that is meant: QFS_STALE if another one has the key by now; 0: any */
   guint64 number;
+  /* WRITE, LINK: QFS_STALE unless the file at `key` has this number. REMOVE, RENAME: `keep` is only
+   * for the file of this number. 0: any file */
+  guint64 only_number;
   guint64 offset; /* WRITE APPEND, SEEK: also an output */
   guint64 length;
   GBytes *data; /* READ: output */

@@ -1,12 +1,16 @@
 /* fs.c - see fs.h: mounting and unmounting. */
 #include "fs/kernel/atime.h"
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/direct_map.h"
+#include "fs/kernel/foreign.h"
 #include "fs/kernel/handle.h"
 #include "fs/kernel/name_limit.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
 #include "fs/kernel/paths.h"
+#include "fs/kernel/walks.h"
 #include "fs/ops/ops_control.h"
+#include "fs/ops/ops_lock.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -56,6 +60,11 @@ static void submit_and_wait(QfsFs *fs, QfsRequest *request) {
 
 /* --- the root's record --- */
 
+/* Another host may have changed it since it was asked for. */
+static void learn_root_locked(QfsFs *fs, QfsRecord *record) {
+  qfs_inode_learn_locked(fs, fs->root, record, QFS_KNOWN_ALL, fs->is_shared ? 0 : fs->generation);
+}
+
 static void ensure_root_again(gpointer data) {
   qfs_fs_ensure_root(data);
 }
@@ -66,7 +75,7 @@ static void root_created(QfsRequest *request, gpointer user_data) {
   g_mutex_lock(&fs->lock);
   fs->root_stored = ok;
   if (request->status == QFS_OK && qfs_record_exists(request->record))
-    qfs_inode_learn_locked(fs, fs->root, request->record, QFS_KNOWN_ALL, fs->generation);
+    learn_root_locked(fs, request->record);
   g_mutex_unlock(&fs->lock);
   if (!ok && !g_atomic_int_get(&fs->closing))
     qfs_timer_add(fs->timer, g_get_monotonic_time() + G_USEC_PER_SEC, ensure_root_again, fs);
@@ -86,8 +95,10 @@ static void load_root(QfsFs *fs) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, "", NULL, NULL);
   submit_and_wait(fs, request);
   if (request->status == QFS_OK) {
+    g_mutex_lock(&fs->lock);
     fs->root_stored = TRUE;
-    qfs_inode_learn_locked(fs, fs->root, request->record, QFS_KNOWN_ALL, fs->generation);
+    learn_root_locked(fs, request->record);
+    g_mutex_unlock(&fs->lock);
     qfs_fs_request_end(fs, request);
     return;
   }
@@ -137,6 +148,13 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
       FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
       FUSE_CAP_SPLICE_MOVE | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
   conn->want = (conn->want | (conn->capable & wanted)) & ~refused;
+  /* Each read(2) of cached pages looks at the attributes. Each listing makes inodes, so that
+   * `ls -l` needs no request for each name. */
+  if (((const QfsFs *)userdata)->is_shared) {
+    conn->want |=
+        conn->capable & (FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
+    conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
+  }
   conn->max_write = QFS_MAX_WRITE;
   conn->max_background = 64;
   conn->congestion_threshold = 48;
@@ -175,6 +193,10 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
   qfs_ops_dir_init(&ops);
   qfs_ops_attr_init(&ops);
   qfs_ops_xattr_init(&ops);
+  if (fs->is_shared) {
+    qfs_ops_lock_init(&ops);
+    qfs_ops_flush_init(&ops);
+  }
   struct fuse_session *se = fuse_session_new(&args, &ops, sizeof ops, fs);
   fuse_opt_free_args(&args);
   g_free(options);
@@ -191,9 +213,23 @@ static void poll_wake(gpointer token, gboolean readable, gpointer user_data) {
     fuse_pollhandle_destroy(token);
 }
 
+static void foreign_changed(const QfsForeignWrite *writes, guint n, gpointer user_data) {
+  QfsFs *fs = user_data;
+  qfs_foreign_changed(fs, writes, n);
+  if (n == 0)
+    qfs_control_events_missed(fs->control);
+}
+
+static void listen_to_other_hosts(QfsFs *fs) {
+  fs->marks = qfs_marks_new();
+  fs->walks = qfs_walks_new();
+  fs->engine->ops->listen(fs->engine, foreign_changed, fs);
+}
+
 QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   QfsFs *fs = g_new0(QfsFs, 1);
   fs->engine = config->engine;
+  fs->is_shared = qfs_engine_is_shared(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
   fs->uid = config->uid;
@@ -231,8 +267,11 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_control_on_names(fs->control, qfs_names_known);
   qfs_control_on_paths(fs->control, qfs_paths_of_key, qfs_paths_record);
   qfs_control_set_metrics_url(fs->control, config->metrics_url);
+  if (fs->is_shared)
+    listen_to_other_hosts(fs);
   load_root(fs);
-  remove_orphans(fs);
+  if (!fs->is_shared) /* that engine removes those of hosts that have ended */
+    remove_orphans(fs);
   const char *mount_on = config->mount_on != NULL ? config->mount_on : fs->mountpoint;
   if (fuse_session_mount(fs->se, mount_on) != 0) {
     g_set_error(error, QFS_FS_ERROR, QFS_FS_ERROR_MOUNT, "cannot mount on %s", fs->mountpoint);
@@ -346,6 +385,8 @@ void qfs_fs_free(QfsFs *fs) {
     qfs_notify_quiesce(fs->notify);
     qfs_calls_cut_off(fs);
     unmount(fs);
+    if (fs->is_shared)
+      fs->engine->ops->listen(fs->engine, NULL, NULL);
     publish_debts(fs);
     qfs_fs_store_dir_times(fs);
     qfs_atime_store_all(fs);
@@ -370,6 +411,9 @@ void qfs_fs_free(QfsFs *fs) {
   while (!g_queue_is_empty(&fs->read_inodes))
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->read_inodes));
   qfs_inode_table_free(fs);
+  g_queue_clear_full(&fs->lock_owners, g_free);
+  g_free(fs->marks);
+  g_free(fs->walks);
   g_mutex_clear(&fs->lock);
   g_mutex_clear(&fs->calls_lock);
   free(fs->mountpoint);

@@ -60,7 +60,8 @@ static gboolean has_other_names(const QfsName *name) {
 }
 
 static gboolean is_kept(const QfsTxn *txn, const QfsName *name) {
-  return txn->request->keep != NULL && !qfs_is_directory(name->file) && !BROKEN(link_not_kept);
+  return txn->request->keep != NULL && qfs_is_meant(txn->request, name->file) &&
+         !qfs_is_directory(name->file) && !BROKEN(link_not_kept);
 }
 
 gboolean qfs_name_is_outlived(const QfsTxn *txn, const QfsName *name) {
@@ -103,6 +104,8 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
     return qfs_txn_refuse(txn, QFS_EXISTS);
   if (!qfs_names_read(txn, from, to))
     return FALSE;
+  if (!qfs_is_meant(txn->request, from->entry))
+    return qfs_txn_refuse(txn, QFS_STALE);
   if (!qfs_record_exists(from->entry) || qfs_key_is_nameless(from->key))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if (qfs_is_directory(from->entry))

@@ -97,4 +97,10 @@ static inline gboolean qfs_key_is_nameless(const char *key) {
   return key[0] == '/' && !qfs_key_is_in(key, QFS_LINK_DIR);
 }
 
+/* Does `file` (may be NULL) meet QfsRequest.only_number? */
+static inline gboolean qfs_is_meant(const QfsRequest *request, const QfsRecord *file) {
+  return request->only_number == 0 ||
+         (qfs_record_exists(file) && file->number == request->only_number);
+}
+
 G_END_DECLS

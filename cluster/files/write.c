@@ -89,6 +89,8 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   const gboolean exists = qfs_record_exists(base);
   if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !BROKEN(exclusive_ignored))
     return leave_as_it_is(txn, base, QFS_EXISTS);
+  if (exists && !qfs_is_meant(request, base))
+    return leave_as_it_is(txn, base, QFS_STALE);
   if (!exists && !(request->flags & QFS_WRITE_CREATE))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if ((exists && !require_value(txn, base)) ||
@@ -202,6 +204,11 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   if (request->number != 0 && request->number != base->number && !BROKEN(another_file_changed))
     return leave_as_it_is(txn, base, QFS_STALE);
   if (qfs_is_note_of_reading(request) && base->attr.atime_ns >= request->attr.atime_ns)
+    return leave_as_it_is(txn, base, QFS_OK);
+  if ((request->flags & QFS_SETATTR_IF_XATTRS) && !g_bytes_equal(request->xattrs, base->xattrs))
+    return leave_as_it_is(txn, base, QFS_STALE);
+  if ((request->flags & QFS_SETATTR_LATER_WINS) &&
+      MIN(base->attr.mtime_ns, base->attr.ctime_ns) > request->attr.mtime_ns)
     return leave_as_it_is(txn, base, QFS_OK);
   if (!(request->mask & QFS_ATTR_SIZE))
     return TRUE;

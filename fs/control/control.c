@@ -73,13 +73,45 @@ char *control_path_of(QfsControl *control, const char *key) {
   return path != NULL ? path : control->path(key, control->user_data);
 }
 
+/* The directories above a change: those that it brings along, else those that the kernel knows. */
+typedef struct {
+  QfsControl *control;
+  const GPtrArray *brought; /* NULL: the store is not shared */
+  GPtrArray *known;         /* keeps those of the kernel whose keys are in use */
+} Above;
+
+static QfsRecord *find_above(guint64 number, gpointer data) {
+  const Above *above = data;
+  const QfsControl *control = above->control;
+  for (guint i = 0; above->brought != NULL && i < above->brought->len; i++)
+    if (((const QfsRecord *)above->brought->pdata[i])->number == number)
+      return qfs_record_ref(above->brought->pdata[i]);
+  return control->directory != NULL ? control->directory(number, control->user_data) : NULL;
+}
+
+static const char *key_above(guint64 number, gconstpointer data) {
+  QfsRecord *record = find_above(number, (gpointer)data);
+  if (record == NULL)
+    return NULL;
+  g_ptr_array_add(((const Above *)data)->known, record);
+  return record->key;
+}
+
+static char *path_below(Above above, const char *key) {
+  if (above.brought == NULL || key == NULL)
+    return control_path_of(above.control, key);
+  g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  above.known = known;
+  return qfs_key_spell(key, key_above, &above);
+}
+
 static void tell(QfsControl *control, const QfsChange *change, const char *key,
                  const char *former_key) {
-  g_autofree char *path = control_path_of(control, key),
-                  *former_path = control_path_of(control, former_key);
+  Above above = {.control = control, .brought = change->directories};
+  g_autofree char *path = path_below(above, key), *former_path = path_below(above, former_key);
   const QfsWatchersPlace to = {key, path}, from = {former_key, former_path};
   qfs_events_add_as(control->events, change, path, former_path);
-  qfs_watchers_tell(control->watchers, change, &to, &from, control->directory, control->user_data);
+  qfs_watchers_tell(control->watchers, change, &to, &from, find_above, &above);
 }
 
 /* Of a file with several names: told under those that are known, and the one that was given. */
@@ -113,6 +145,11 @@ static void engine_changed(const QfsChange *change, gpointer user_data) {
     told_of_link(control, change);
   else
     tell(control, change, change->record->key, change->former_key);
+}
+
+void qfs_control_events_missed(QfsControl *control) {
+  qfs_events_add_missed(control->events);
+  qfs_watchers_tell_missed(control->watchers);
 }
 
 void qfs_control_on_names(QfsControl *control,

@@ -132,4 +132,7 @@ typedef void (*QfsControlWriteDone)(int error, gsize written, gpointer user_data
 void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsControlWriteDone done,
                        gpointer user_data);
 
+/* Tells who reads `events` that this host has missed changes of a shared store. */
+void qfs_control_events_missed(QfsControl *control);
+
 G_END_DECLS

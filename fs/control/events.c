@@ -142,9 +142,8 @@ void qfs_events_add(QfsEvents *events, const QfsChange *change) {
   qfs_events_add_as(events, change, change->record->key, change->former_key);
 }
 
-void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
-                       const char *former_key) {
-  GString *line = line_of(change, key, former_key);
+/* Frees `line`. */
+static void add_line(QfsEvents *events, GString *line) {
   g_assert(line->len <= events->bytes_max);
   GSList *woken = NULL;
   g_mutex_lock(&events->lock);
@@ -162,6 +161,15 @@ void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *k
     events->wake(l->data, TRUE, events->user_data);
   g_slist_free(woken);
   g_string_free(line, TRUE);
+}
+
+void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
+                       const char *former_key) {
+  add_line(events, line_of(change, key, former_key));
+}
+
+void qfs_events_add_missed(QfsEvents *events) {
+  add_line(events, g_string_new("0 lost 0\n"));
 }
 
 guint64 qfs_events_size(QfsEvents *events) {

@@ -36,6 +36,8 @@ void qfs_events_add(QfsEvents *events, const QfsChange *change);
 /* The same of something that has this name, instead of the record's key; and this former one. */
 void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
                        const char *former_key);
+/* Adds the line "0 lost 0": this host has missed changes, and can't tell how many. */
+void qfs_events_add_missed(QfsEvents *events);
 guint64 qfs_events_size(QfsEvents *events); /* bytes of all lines so far */
 
 QfsEventsReader *qfs_events_open(QfsEvents *events);

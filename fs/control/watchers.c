@@ -79,6 +79,8 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
     if (record == NULL)
       return NULL;
     g_ptr_array_add(above, record);
+    if (above->len > QFS_DEPTH_MAX)
+      return NULL;
     number = qfs_key_dir(record->key);
   }
   return above->len > 0 ? g_steal_pointer(&above) : NULL;
@@ -115,5 +117,12 @@ void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const Qfs
     else if (sees_former)
       qfs_events_add_as(watcher->events, &left, from->path, NULL);
   }
+  g_mutex_unlock(&watchers->lock);
+}
+
+void qfs_watchers_tell_missed(QfsWatchers *watchers) {
+  g_mutex_lock(&watchers->lock);
+  for (GList *link = watchers->all.head; link != NULL; link = link->next)
+    qfs_events_add_missed(((QfsWatcher *)link->data)->events);
   g_mutex_unlock(&watchers->lock);
 }

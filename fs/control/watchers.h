@@ -11,7 +11,7 @@
  *
  * The kernel knows the directories above whatever is changed through it, and `quorumfs put` and
  * `delete` look them up before they ask the daemon. Of what is in a directory that it does not know
- * a watcher is told nothing.
+ * a watcher is told nothing. A change of a shared store brings its directories along.
  *
  * Threading: any thread; one lock, which is a leaf but for those of events.h. `find` is called
  * without it.
@@ -49,5 +49,6 @@ QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher);
 /* `to` and `from` are what qfs_events_add_as calls key and former_key. */
 void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
                        const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
+void qfs_watchers_tell_missed(QfsWatchers *watchers); /* qfs_events_add_missed */
 
 G_END_DECLS

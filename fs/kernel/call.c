@@ -1,4 +1,5 @@
 /* call.c - see call.h. */
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/handle.h"
 #include "fs/kernel/pages.h"
 #include "fs/kernel/readers_and_truncation.h"
@@ -106,7 +107,11 @@ static void interrupt_soon(QfsCall *call) {
 
 /* Called by libfuse with the request's lock held: nothing but a timer here. */
 static void on_interrupt(fuse_req_t req, void *data) {
-  interrupt_soon(qfs_call_ref(data));
+  QfsCall *call = data;
+  if (call->sets_lock)
+    g_atomic_int_set(&call->is_interrupted, 1);
+  else
+    interrupt_soon(qfs_call_ref(call));
 }
 
 /* --- what is counted --- */
@@ -187,6 +192,8 @@ QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   guint opcode = 0;
   call->came_us = qfs_session_request(&opcode);
   call->operation = operation_of(opcode);
+  call->since_us = qfs_session_since_us();
+  call->sets_lock = opcode == FUSE_SETLK || opcode == FUSE_SETLKW;
   call->link.data = call;
   call->park_link.data = call;
   call->opener_link.data = call;
@@ -195,6 +202,16 @@ QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   g_queue_push_tail_link(&fs->calls, &call->link);
   g_mutex_unlock(&fs->calls_lock);
   fuse_req_interrupt_func(req, on_interrupt, call);
+  return call;
+}
+
+QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new(req, run);
+  g_mutex_lock(&call->fs->lock);
+  call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
+  call->inode = qfs_inode_ref_locked(call->handle->inode);
+  g_mutex_unlock(&call->fs->lock);
+  call->fi = *fi;
   return call;
 }
 
@@ -349,18 +366,21 @@ static void on_done(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-static void submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
+static void submit(QfsCall *call, QfsInode *inode, QfsRequest *request, QfsCallDone done) {
   call->done = done;
   request->done = on_done;
   request->user_data = call;
-  qfs_fs_submit(call->fs, request);
+  request->since_us = call->since_us;
+  qfs_fs_submit_for(call->fs, inode, request);
 }
 
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   g_mutex_lock(&call->fs->lock);
   call->generation = call->fs->generation;
+  /* A former inode asks for what has its name now. */
+  QfsInode *inode = call->inode != NULL && call->inode->key != NULL ? call->inode : NULL;
   g_mutex_unlock(&call->fs->lock);
-  submit(call, request, done);
+  submit(call, inode, request, done);
 }
 
 void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest *request,
@@ -370,7 +390,12 @@ void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest 
   if (inode != NULL)
     inode->mutations++;
   g_mutex_unlock(&call->fs->lock);
-  submit(call, request, done);
+  if (call->fs->is_shared) {
+    const gboolean moves =
+        request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
+    qfs_coherence_before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
+  }
+  submit(call, inode, request, done);
 }
 
 /* --- parking --- */

@@ -42,8 +42,12 @@ struct QfsCall {
   gboolean mutates;       /* C3 */
   QfsOperation operation; /* what it is counted as */
   gint64 came_us;
-  guint64 generation; /* fs->generation at the last submission */
-  guint64 validity;   /* OPEN: qfs_engine_validity before the engine was asked */
+  gint64 since_us; /* of its requests (cluster/request.h) */
+  /* It sets a lock. It gets no early answer, after which it could still get the lock. */
+  gboolean sets_lock;
+  gint is_interrupted; /* atomic: ... and looks at this instead: any signal has come */
+  guint64 generation;  /* fs->generation at the last submission */
+  guint64 validity;    /* OPEN: qfs_engine_validity before the engine was asked */
 
   /* Parking; fs->lock. */
   QfsInode *parked_on;
@@ -69,6 +73,7 @@ struct QfsCall {
   guint mask;
   guint attempts;
   QfsAttr attr;
+  QfsLock lock;
   GBytes *xattrs;      /* of what is created; NULL: none */
   gboolean got_group;  /* who sets an access list is in the file's group */
   gboolean blocks;     /* SETATTR: the inode's list of attributes changes, too */
@@ -99,6 +104,8 @@ gboolean qfs_thread_is_beside(pid_t thread, pid_t other);
 
 /* Takes the request over and starts to listen for its interruption. */
 QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run);
+/* The same, with the handle and the inode of the open file `fi`. */
+QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi);
 QfsCall *qfs_call_ref(QfsCall *call);
 void qfs_call_unref(QfsCall *call);
 void qfs_call_run(QfsCall *call);

@@ -50,11 +50,11 @@ void qfs_fs_store_dir_times(QfsFs *fs) {
     *times = (DirTimes){fs, dir, dir->times_ns, fs->generation};
     QfsRequest *request = qfs_inode_setattr_locked(dir, dir_times_stored, times);
     request->mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
-    request->flags = QFS_SETATTR_IMPLIED;
+    request->flags = QFS_SETATTR_IMPLIED | (fs->is_shared ? QFS_SETATTR_LATER_WINS : 0);
     request->attr.mtime_ns = request->attr.ctime_ns = dir->times_ns;
     dir->mutations++;
     g_mutex_unlock(&fs->lock);
-    qfs_fs_submit(fs, request);
+    qfs_fs_submit_for(fs, dir, request);
     g_mutex_lock(&fs->lock);
   }
   g_mutex_unlock(&fs->lock);

@@ -1,5 +1,6 @@
 /* engine_requests.c - requests to the engine, and what all operations share: the time, whether
  * writes are possible, messages. */
+#include "fs/kernel/following.h"
 #include "fs/kernel/fs_private.h"
 #include "fs/kernel/paths.h"
 #include "fs/util/log.h"
@@ -21,9 +22,17 @@ gint64 qfs_fs_birth_ns_locked(QfsFs *fs) {
 }
 
 void qfs_fs_submit(QfsFs *fs, QfsRequest *request) {
+  qfs_fs_submit_for(fs, NULL, request);
+}
+
+void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
   if (request->now_ns == 0)
     request->now_ns = qfs_fs_now_ns();
   g_atomic_int_inc(&fs->in_flight);
+  if (fs->is_shared) {
+    qfs_following_submit(fs, inode, request);
+    return;
+  }
   request->run_inline = qfs_session_runs_inline();
   qfs_engine_submit(fs->engine, request);
 }
@@ -45,7 +54,9 @@ gboolean qfs_fs_may_write(QfsFs *fs) {
   guint full = 0;
   for (guint i = 0; i < status->nodes; i++)
     full += status->node[i].is_full || status->node[i].is_nearly_full;
-  g_atomic_int_set(&fs->is_tight, full > status->replicas - status->write_quorum);
+  g_atomic_int_set(&fs->is_tight, status->shared != NULL
+                                      ? status->shared->is_full
+                                      : full > status->replicas - status->write_quorum);
   qfs_engine_status_free(status);
   if (quorum) {
     g_mutex_lock(&fs->calls_lock);

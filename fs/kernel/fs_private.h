@@ -3,6 +3,7 @@
  * Invariants
  *   F1. fs->lock guards every inode, handle, parked call and the tables. It is never held across
  *       an engine call, a FUSE reply or a kernel notification, and nothing blocks under it.
+ *       Calls that take only a leaf lock are allowed: `current_us`, a shared engine's pins.
  *   F2. Every engine request is counted in `in_flight` from before its submission until its
  *       `done` has returned; the QfsFs outlives them.
  *   F3. A kernel notification is sent by a notification thread only (notify.h), and the only
@@ -32,10 +33,13 @@ typedef struct QfsCall QfsCall;
 typedef struct QfsTimer QfsTimer;
 typedef struct QfsNotify QfsNotify;
 typedef struct QfsSession QfsSession;
-typedef struct QfsMove QfsMove;
+typedef struct QfsMarks QfsMarks;
+typedef struct QfsWalks QfsWalks;
 
 #define QFS_CONTROL_NAME ".quorumfs"
-/* Caches are dropped by what changes, never by age. */
+/* As a `since_us`: what the listener was told so far is new enough. */
+#define QFS_SINCE_ANY 1
+/* Caches are dropped by what changes, never by age. A shared store: coherence.h. */
 #define QFS_CACHE_SECONDS 3600.0
 /* readers_and_truncation.h: how long an open waits for readers or for `>` until it looks at them,
  * ... */
@@ -103,6 +107,14 @@ struct QfsFs {
   gboolean befores_armed; /* lock: the timer that gives them up runs */
   QfsInode *root;         /* constant */
 
+  gboolean is_shared;  /* constant: other hosts change the store, too. Only then these are used: */
+  QfsMarks *marks;     /* lock: coherence.h */
+  QfsWalks *walks;     /* lock: walks.h */
+  GHashTable *by_file; /* lock: number -> QfsInode: moves.h V1 */
+  GQueue moves;        /* lock: moves.h V4, oldest first */
+  GQueue followed;     /* lock: requests under way, oldest first (following.h) */
+  GQueue lock_owners;  /* lock: who may have a lock on a file (ops_lock.h) */
+
   GMutex calls_lock;
   GQueue calls; /* calls_lock: every QfsCall alive */
 
@@ -124,6 +136,13 @@ gint64 qfs_fs_birth_ns_locked(QfsFs *fs);
  * it is 0. */
 void qfs_fs_submit(QfsFs *fs, QfsRequest *request);
 void qfs_fs_request_end(QfsFs *fs, QfsRequest *request);
+/* As qfs_fs_submit, of a request that is meant for the file of `inode` (may be NULL). */
+void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request);
+/* May an answer be remembered that was asked for at `generation`? A shared store has marks of
+ * single keys instead (coherence.h). */
+static inline gboolean qfs_fs_is_certain_locked(const QfsFs *fs, guint64 generation) {
+  return generation == fs->generation || fs->is_shared;
+}
 
 /* Are writes possible? Remembers a yes for 10 ms, never a no. */
 gboolean qfs_fs_may_write(QfsFs *fs);
@@ -155,6 +174,7 @@ void qfs_ops_link_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_dir_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_attr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops);
 
 /* ops_dir.c */
 void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir); /* accepts NULL */
@@ -173,6 +193,8 @@ QfsInline qfs_session_runs_inline(void);
 /* When the request that the calling thread serves came; *out_opcode (may be NULL): FUSE's, of what
  * it is. */
 gint64 qfs_session_request(guint *out_opcode);
+/* When its system call began (walks.h); 0: the store is not shared. */
+gint64 qfs_session_since_us(void);
 /* Was every request read from the kernel that was sent until then, which is past? */
 gboolean qfs_session_has_read(QfsSession *session, gint64 until_us);
 /* The calling thread has answered its request and goes on working: another one may listen at

@@ -11,7 +11,7 @@ QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind,
   handle->inode = qfs_inode_ref_locked(inode);
   handle->refs = 1;
   handle->kind = kind;
-  handle->active_us = g_get_monotonic_time();
+  handle->opened_us = handle->active_us = g_get_monotonic_time();
   handle->flags = flags;
   handle->link.data = handle;
   handle->before_link.data = handle;
@@ -90,7 +90,8 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
     return NULL;
   if (inode->pending)
     give_up_locked(fs, inode);
-  if (inode->named || inode->control || inode->key == NULL || *inode->key != '/')
+  if (inode->named || inode->control || inode->key == NULL ||
+      !qfs_key_is_in(inode->key, QFS_ORPHAN_DIR))
     return NULL;
   if (inode->nlookup > 0 && !g_atomic_int_get(&fs->closing))
     return NULL;             /* an OPEN may be on its way, or O_PATH lead here */
@@ -302,14 +303,15 @@ static void publication_submit_unlock(Publication *pub) {
     request->number = inode->st_ino;
     request->attr = inode->attr;
     request->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
-  } else if (inode->record != NULL) {
+  } else if (inode->record != NULL && (!fs->is_shared || inode->mutations > 0)) {
+    /* Not against other hosts: one that keeps appending would keep the truncation out. */
     request->flags |= QFS_WRITE_IF_TIMESTAMP;
     request->if_timestamp = inode->record->timestamp;
   }
   pub->generation = fs->generation;
   inode->mutations++;
   g_mutex_unlock(&fs->lock);
-  qfs_fs_submit(fs, request);
+  qfs_fs_submit_for(fs, inode, request);
 }
 
 /* Publishes what is owed: on behalf of a RELEASE, or of a call that needs it done first. */

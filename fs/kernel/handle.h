@@ -56,6 +56,8 @@ struct QfsHandle {
   gboolean failed;    /* the last REPLACE failed: the old value stays */
   gboolean closed;    /* its RELEASE was read */
   gboolean announced; /* ... and inode->blocked is held for its publication */
+  guint flushes;      /* of a shared store: close(2) of it, or of a duplicate */
+  gint64 opened_us;   /* constant, monotonic */
 
   /* readers_and_truncation.h */
   gboolean kept;    /* M2: it stays open */

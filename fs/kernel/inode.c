@@ -1,7 +1,9 @@
 /* inode.c - see inode.h. Thread-safe by fs->lock, as named. */
 #include "fs/kernel/inode.h"
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/handle.h"
+#include "fs/kernel/moves.h"
 #include "fs/kernel/name_limit.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/pages.h"
@@ -42,14 +44,19 @@ static fuse_ino_t free_ino_locked(QfsFs *fs, guint64 number) {
 
 /* --- table --- */
 
-static QfsInode *inode_new_locked(QfsFs *fs, const char *key, fuse_ino_t ino, guint64 st_ino) {
+static QfsInode *unnamed_new_locked(QfsFs *fs, const char *key, fuse_ino_t ino, guint64 st_ino) {
   QfsInode *inode = g_slice_new0(QfsInode);
   inode->ino = ino;
   inode->st_ino = st_ino;
   inode->key = g_strdup(key);
-  inode->named = TRUE;
   inode->refs = 1;
   g_hash_table_insert(fs->by_ino, number_key(ino), inode);
+  return inode;
+}
+
+static QfsInode *inode_new_locked(QfsFs *fs, const char *key, fuse_ino_t ino, guint64 st_ino) {
+  QfsInode *inode = unnamed_new_locked(fs, key, ino, st_ino);
+  inode->named = TRUE;
   gboolean fresh = g_hash_table_replace(fs->by_key, inode->key, inode);
   g_assert(fresh); /* I1 */
   return inode;
@@ -75,6 +82,7 @@ void qfs_inode_table_init(QfsFs *fs) {
   fs->by_ino = g_hash_table_new(g_direct_hash, g_direct_equal);
   fs->by_number = g_hash_table_new(g_direct_hash, g_direct_equal);
   fs->by_key = g_hash_table_new(g_str_hash, g_str_equal);
+  fs->by_file = g_hash_table_new(g_direct_hash, g_direct_equal);
   qfs_names_init(fs);
   g_queue_init(&fs->dirty_dirs);
   g_queue_init(&fs->crowd);
@@ -82,6 +90,7 @@ void qfs_inode_table_init(QfsFs *fs) {
   fs->root = inode_new_locked(fs, "", FUSE_ROOT_ID, QFS_ROOT_NUMBER);
   fs->root->mode = S_IFDIR;
   g_hash_table_insert(fs->by_number, number_key(QFS_ROOT_NUMBER), fs->root);
+  qfs_moves_register_locked(fs, fs->root, QFS_ROOT_NUMBER);
   fs->root->attr = (QfsAttr){.mode = S_IFDIR | 0755,
                              .uid = fs->uid,
                              .gid = fs->gid,
@@ -104,6 +113,7 @@ static void inode_free(QfsInode *inode) {
   g_clear_pointer(&inode->links, g_hash_table_unref);
   qfs_record_unref(inode->record);
   qfs_record_unref(inode->kept);
+  qfs_record_unref(inode->shared.last);
   g_clear_pointer(&inode->xattrs, g_bytes_unref);
   g_free(inode->key);
   g_slice_free(QfsInode, inode);
@@ -118,6 +128,7 @@ void qfs_inode_table_free(QfsFs *fs) {
   g_hash_table_unref(fs->by_ino);
   g_hash_table_unref(fs->by_number);
   g_hash_table_unref(fs->by_key);
+  g_hash_table_unref(fs->by_file);
   qfs_names_free(fs);
 }
 
@@ -137,6 +148,8 @@ void qfs_inode_unref_locked(QfsFs *fs, QfsInode *inode) {
     g_hash_table_remove(fs->by_key, inode->key);
   forget_number_locked(fs, inode);
   qfs_inode_drop_links_locked(fs, inode);
+  if (fs->is_shared)
+    qfs_moves_unregister_locked(fs, inode);
   inode_free(inode);
 }
 
@@ -191,8 +204,33 @@ static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
          (own != NULL && own->number != record->number && record->timestamp > own->timestamp);
 }
 
+/* Of a shared store: moves.h. Referenced. */
+static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guint64 generation) {
+  const guint64 number = qfs_inode_number(record);
+  QfsInode *inode = qfs_moves_inode_locked(fs, number);
+  QfsInode *there = g_hash_table_lookup(fs->by_key, record->key);
+  if (inode == NULL && there != NULL && there->pending && record->kind == QFS_KIND_VALUE)
+    return qfs_inode_ref_locked(there); /* its first write will find that file */
+  if (inode != NULL) {
+    qfs_inode_ref_locked(inode);
+  } else {
+    inode = unnamed_new_locked(fs, record->key, free_ino_locked(fs, number), number);
+    inode->mode = kind_type(record);
+    qfs_moves_register_locked(fs, inode, number);
+  }
+  qfs_moves_seen_locked(fs, inode, record, generation);
+  return inode;
+}
+
 QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known,
                                      guint64 generation, gboolean keep) {
+  if (fs->is_shared) {
+    QfsInode *numbered = inode_of_number_locked(fs, record, generation);
+    qfs_inode_learn_locked(fs, numbered, record, known, generation);
+    if (!keep)
+      qfs_inode_trim_locked(numbered);
+    return numbered;
+  }
   QfsInode *inode = g_hash_table_lookup(fs->by_key, record->key);
   /* deleted and made anew behind the kernel's back */
   if (inode != NULL && is_another(inode, record)) {
@@ -267,18 +305,24 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
   inode->pending_link.data = inode;
   g_queue_push_tail_link(&fs->pending, &inode->pending_link);
   parent->pending_children++;
+  if (fs->is_shared)
+    qfs_moves_register_locked(fs, inode, number);
   return inode;
 }
 
 /* --- what is known --- */
 
 void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
-  if (inode->key != NULL) /* nobody can change it any more */
+  if (inode->key != NULL && fs->is_shared)
+    qfs_coherence_mark_locked(fs, inode->key);
+  else if (inode->key != NULL) /* nobody can change it any more */
     inode->known = QFS_KNOWN_NOTHING;
   fs->generation++;
 }
 
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode) {
+  if (fs->is_shared) /* it is current (coherence.h K1); without pages its bytes are needed */
+    return inode->fills != inode->clean_fills;
   return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->validity != 0 &&
          g_get_monotonic_time() < inode->trusted_until_us &&
          inode->validity == qfs_engine_validity(fs->engine);
@@ -320,9 +364,34 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
                                                                  : 0;
 }
 
+/* As take_locked. The versions of one file never go back, whichever keys it has (moves.h). Of two
+ * with the same timestamp the one that was asked for later is the newer. */
+static gboolean take_shared_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
+                                   guint64 generation) {
+  if (qfs_inode_number(record) != inode->st_ino)
+    return FALSE;
+  qfs_inode_settle_pending_locked(fs, inode);
+  QfsRecord *own = inode->record;
+  const gboolean is_later = generation >= inode->shared.asked;
+  const gboolean is_tie = own != NULL && record->timestamp == own->timestamp;
+  const gboolean is_same = is_tie && record->digest == own->digest &&
+                           memcmp(&record->attr, &own->attr, sizeof own->attr) == 0 &&
+                           g_bytes_equal(record->xattrs, own->xattrs);
+  inode->shared.asked = MAX(inode->shared.asked, generation);
+  if (is_same ? known <= inode->known : is_tie ? !is_later : compare(inode, record, known) < 0)
+    return FALSE;
+  const gboolean has_other_bytes = own == NULL || own->digest != record->digest;
+  inode->record = qfs_record_ref(record);
+  inode->known = known;
+  qfs_record_unref(own);
+  return has_other_bytes;
+}
+
 /* TRUE: `record` is another version than the one known so far. */
 static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation) {
+  if (fs->is_shared)
+    return take_shared_locked(fs, inode, record, known, generation);
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE;       /* an answer from before a rename */
   if (inode->pending) { /* somebody published the name first */
@@ -360,6 +429,18 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, inode->key, done, user_data);
   request->number = inode->record != NULL ? inode->record->number : 0;
   return request;
+}
+
+void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request) {
+  if (!fs->is_shared || inode->record == NULL)
+    return;
+  request->flags |= QFS_SETATTR_IF_XATTRS;
+  request->xattrs = g_bytes_ref(inode->record->xattrs);
+}
+
+gboolean qfs_inode_xattrs_outran(const QfsRequest *request) {
+  return (request->flags & QFS_SETATTR_IF_XATTRS) && request->status == QFS_STALE &&
+         request->record != NULL;
 }
 
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
@@ -592,7 +673,7 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
   return TRUE;
 }
 
-static gboolean may_keep_attr(const QfsInode *inode) {
+gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
   if (inode->control || inode->pending || inode->dropping > 0 || inode->known == QFS_KNOWN_NOTHING)
     return FALSE;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
@@ -604,8 +685,8 @@ static gboolean may_keep_attr(const QfsInode *inode) {
   return TRUE;
 }
 
-double qfs_inode_attr_timeout_locked(QfsInode *inode) {
-  gboolean keep = may_keep_attr(inode);
+double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
+  gboolean keep = !fs->is_shared && qfs_inode_may_keep_attr(inode);
   inode->told = keep && inode->record != NULL ? inode->record->timestamp : 0;
   return keep ? QFS_CACHE_SECONDS : 0;
 }
@@ -624,8 +705,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
   if (!qfs_inode_attr_locked(fs, inode, &out_entry->attr))
     return FALSE;
   out_entry->ino = inode->ino;
-  out_entry->attr_timeout = qfs_inode_attr_timeout_locked(inode);
-  out_entry->entry_timeout = inode->control ? 0 : QFS_CACHE_SECONDS;
+  out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
+  out_entry->entry_timeout = inode->control || fs->is_shared ? 0 : QFS_CACHE_SECONDS;
   if (inode->nlookup++ == 0)
     qfs_crowd_add_locked(fs, qfs_inode_ref_locked(inode));
   return TRUE;

@@ -34,9 +34,25 @@ typedef enum {
   QFS_KNOWN_ALL,
 } QfsKnown;
 
+/* What an inode has besides on a shared store. Times are monotonic. */
+typedef struct {
+  /* coherence.h */
+  guint64 asked;                        /* fs->generation when `record` was last asked for */
+  gint64 attr_until_us, entry_until_us; /* the kernel may have its attributes, its name */
+  gint64 restless_until_us;             /* a directory: the kernel is to keep none of its names */
+  gboolean was_locked;
+  /* moves.h */
+  guint64 seen;    /* timestamp of the newest version that was seen at `key` */
+  QfsRecord *last; /* V3; NULL: it is not removed, or it is kept */
+  gboolean is_kept_elsewhere;
+  /* foreign.h: timestamps of the last versions that other hosts made whole, and in place */
+  guint64 replaced, patched;
+  gid_t creator_gid; /* constant: of who made it while it is pending */
+} QfsSharedInode;
+
 struct QfsInode {
   fuse_ino_t ino;   /* constant */
-  guint64 st_ino;   /* constant */
+  guint64 st_ino;   /* constant once it is not pending */
   gboolean control; /* constant: below .quorumfs */
   /* constant: a control inode below nodes/I/keys; its record is what was found there last */
   gboolean replica;
@@ -98,6 +114,8 @@ struct QfsInode {
   gint64 times_ns;        /* mtime and ctime that are newer than the record's; 0: none */
   gboolean times_dirty;   /* in fs->dirty_dirs */
   gboolean times_storing; /* they are being stored: times that are set explicitly wait */
+
+  QfsSharedInode shared;
 };
 
 void qfs_inode_table_init(QfsFs *fs);
@@ -144,6 +162,11 @@ void qfs_inode_trim_locked(QfsInode *inode);
 /* A SETATTR of this file, and of no other one that has its key by then: QFS_STALE. */
 QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
                                      gpointer user_data);
+/* `request` replaces the list of extended attributes by one that was made from the inode's. If
+ * another host changes the list first, the request ends so that qfs_inode_xattrs_outran is TRUE. The
+ * inode then has the new list. */
+void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request);
+gboolean qfs_inode_xattrs_outran(const QfsRequest *request);
 /* A request that changed `inode` ended. Counts it down, learns its record, and marks what it left
  * unknown. Directory listings of the parent become outdated. */
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
@@ -187,8 +210,10 @@ gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode);
 void qfs_inode_set_version(const QfsAttr *attr, struct stat *st);
 /* FALSE: nothing is known. */
 gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *out_stat);
-/* How long the kernel may keep the attributes that it is about to get. */
-double qfs_inode_attr_timeout_locked(QfsInode *inode);
+/* As far as this host's calls go. Lock held. */
+gboolean qfs_inode_may_keep_attr(const QfsInode *inode);
+/* How long the kernel may keep the attributes that it is about to get. A shared store: 0. */
+double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode);
 /* Does the kernel have what an entry for `key` would tell it, as far as is known here? */
 gboolean qfs_inode_was_told_locked(const QfsInode *inode, const char *key);
 /* Fills the whole entry and counts one lookup. FALSE: nothing is known of it. */

@@ -17,20 +17,8 @@ void qfs_crowd_remove_locked(QfsFs *fs, QfsInode *inode) {
 }
 
 static gboolean is_unused(QfsInode *inode) {
-  return inode->named && !inode->pending && inode->blocked == 0 && inode->mutations == 0 &&
-         g_queue_is_empty(&inode->handles) && inode->key[0] != '/';
-}
-
-/* FALSE: its directory is not known, so that the kernel has no such name. */
-static gboolean send_away(QfsFs *fs, const QfsInode *inode) {
-  gsize dir_len;
-  const char *name;
-  qfs_key_split(inode->key, &dir_len, &name);
-  const QfsInode *dir = qfs_paths_parent_locked(fs, inode->key);
-  if (dir == NULL)
-    return FALSE;
-  qfs_notify_entry(fs->notify, dir->ino, name, FALSE);
-  return TRUE;
+  return (inode->named || inode->shared.last != NULL) && !inode->pending && inode->blocked == 0 &&
+         inode->mutations == 0 && g_queue_is_empty(&inode->handles) && inode->key[0] != '/';
 }
 
 void qfs_crowd_add_locked(QfsFs *fs, QfsInode *inode) {
@@ -42,6 +30,7 @@ void qfs_crowd_add_locked(QfsFs *fs, QfsInode *inode) {
   for (guint i = 0; i < LOOK_MAX && leave < LEAVE_MAX && fs->crowd.length > fs->cached_names; i++) {
     GList *link = g_queue_pop_head_link(&fs->crowd);
     g_queue_push_tail_link(&fs->crowd, link); /* until the kernel has forgotten it, or in use */
-    leave += is_unused(link->data) && send_away(fs, link->data);
+    QfsInode *oldest = link->data;
+    leave += is_unused(oldest) && qfs_paths_drop_entry_locked(fs, oldest->key, FALSE) != NULL;
   }
 }

@@ -1,5 +1,6 @@
 /* names.c - see names.h. */
 #include "fs/kernel/names.h"
+#include "fs/kernel/coherence.h"
 
 #include <string.h>
 
@@ -43,6 +44,16 @@ void qfs_inode_add_link_locked(QfsFs *fs, QfsInode *inode, const char *name) {
   inode->latest_link = own;
   g_hash_table_insert(fs->by_link, own, inode);
   qfs_inode_child_changed_locked(fs, name);
+}
+
+void qfs_names_offer_link_locked(QfsFs *fs, QfsInode *inode, const char *name, guint64 generation) {
+  QfsInode *there = g_hash_table_lookup(fs->by_key, name);
+  if (!qfs_inode_is_linked_locked(inode) ||
+      (there != NULL && qfs_coherence_is_marked_locked(fs, name, generation)))
+    return;
+  if (there != NULL)
+    qfs_inode_unname_locked(fs, there, g_strdup(name)); /* moves.h V2 */
+  qfs_inode_add_link_locked(fs, inode, name);
 }
 
 void qfs_inode_drop_links_locked(QfsFs *fs, QfsInode *inode) {
@@ -110,7 +121,7 @@ QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link) {
 
 gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *record) {
   const QfsInode *inode = qfs_inode_by_key_locked(fs, name);
-  if (inode == NULL || inode->pending)
+  if (inode == NULL || inode->pending || fs->is_shared)
     return FALSE;
   return strcmp(inode->key, record->key) != 0;
 }
@@ -120,7 +131,9 @@ QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record,
   if (strcmp(record->key, name) == 0)
     qfs_names_drop_link_locked(fs, name); /* N1 */
   QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ALL, generation, keep);
-  if (strcmp(record->key, name) != 0)
+  if (strcmp(record->key, name) != 0 && fs->is_shared)
+    qfs_names_offer_link_locked(fs, inode, name, generation);
+  else if (strcmp(record->key, name) != 0)
     qfs_inode_add_link_locked(fs, inode, name);
   return inode;
 }

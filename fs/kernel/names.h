@@ -24,6 +24,9 @@ void qfs_names_free(QfsFs *fs);
 gboolean qfs_inode_is_linked_locked(const QfsInode *inode);
 /* `name` leads to the linked inode, and to no other. */
 void qfs_inode_add_link_locked(QfsFs *fs, QfsInode *inode, const char *name);
+/* The same on a shared store, where the inode may have been removed, and where another one may have
+ * got the name since `generation`. Then nothing happens. */
+void qfs_names_offer_link_locked(QfsFs *fs, QfsInode *inode, const char *name, guint64 generation);
 /* Nobody knows any more where `name` leads to, if it was a link. */
 void qfs_names_drop_link_locked(QfsFs *fs, const char *name);
 void qfs_inode_drop_links_locked(QfsFs *fs, QfsInode *inode);

@@ -178,6 +178,10 @@ void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gbool
   post(&notify->names, gentle ? JOB_ENTRY_GENTLE : JOB_ENTRY, dir, name, NULL, NULL);
 }
 
+void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data) {
+  post(&notify->names, JOB_FENCE, 0, NULL, then, data);
+}
+
 static void destroy_poll(gpointer data) {
   fuse_pollhandle_destroy(data);
 }
@@ -196,7 +200,7 @@ typedef struct {
 
 static void fence_half(gpointer data) {
   Fence *fence = data;
-  post(&fence->notify->names, JOB_FENCE, 0, NULL, fence->then, fence->data);
+  qfs_notify_after_names(fence->notify, fence->then, fence->data);
   g_slice_free(Fence, fence);
 }
 

@@ -8,7 +8,8 @@
  *   N2. Only those who lock no page wait for `pages`: WRITEs past the page cache, LSEEK, and who
  *       tells a size (GETATTR, LOOKUP, CREATE of what exists: pages.h). Only the answer of rpc,
  *       which holds no kernel lock, waits for both. No READ, cached WRITE, truncation, or change of
- *       a name waits for either: no cycle.
+ *       a name waits for either: no cycle. On a shared store path walks wait for `names`, for a
+ *       limited time: coherence.h K4.
  *
  * Threading: any thread, fs->lock may be held.
  */
@@ -33,8 +34,7 @@ void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize s
 /* Drops the cached attributes. */
 void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
 /* At once: the kernel keeps no attributes of `ino`, nor any of an answer to GETATTR that is on its
- * way, which is good for who asked. Only for who answers GETATTR or OPEN: the kernel then holds the
- * inode, so this waits for nothing. */
+ * way, which is good for who asked. It waits for no request and no lock of a file. */
 void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino);
 /* Drops the entry (also a negative one). gentle: it is looked up again, but a directory stays
  * attached. */
@@ -42,6 +42,8 @@ void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gbool
 /* A file that somebody polls has become readable; takes the handle over. A thread of its own: it
  * waits for no lock. */
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph);
+/* Calls `then` when the entries and attributes asked for so far were dropped. */
+void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data);
 /* Calls `then` when everything asked for so far was sent. */
 void qfs_notify_fence(QfsNotify *notify, QfsNotifyThen then, gpointer data);
 

@@ -55,7 +55,8 @@ gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen the
 }
 
 gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode) {
-  if (inode->dropping == 0 || (inode->dropping == 1 && inode->unnamed_by == call->thread))
+  if (inode->dropping == 0 ||
+      (inode->dropping == 1 && call->thread != 0 && inode->unnamed_by == call->thread))
     return FALSE;
   qfs_call_park_locked(call, inode, 0);
   return TRUE;

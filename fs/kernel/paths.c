@@ -1,5 +1,6 @@
 /* paths.c - see paths.h. */
 #include "fs/kernel/paths.h"
+#include "fs/kernel/notify.h"
 
 #include <string.h>
 
@@ -9,6 +10,16 @@ QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number) {
 
 QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key) {
   return qfs_paths_directory_locked(fs, qfs_key_dir(key));
+}
+
+QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentle) {
+  QfsInode *dir = qfs_paths_parent_locked(fs, key);
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(key, &dir_len, &name);
+  if (dir != NULL)
+    qfs_notify_entry(fs->notify, dir->ino, name, gentle);
+  return dir;
 }
 
 static const char *key_of_directory_locked(guint64 number, gconstpointer fs) {
@@ -40,6 +51,7 @@ typedef struct {
   char *path;
   const char *rest; /* of `path`: what is not looked at yet */
   gboolean may_lack;
+  gint64 since_us;
   QfsPathsFound found;
   gpointer user_data;
 } Walk;
@@ -84,7 +96,9 @@ static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
     return;
   }
   walk->rest = slash + 1;
-  qfs_engine_submit(walk->engine, qfs_request_new(QFS_REQUEST_GET, key, looked_up, walk));
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, looked_up, walk);
+  request->since_us = walk->since_us;
+  qfs_engine_submit(walk->engine, request);
 }
 
 void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found,
@@ -93,6 +107,7 @@ void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsP
   *walk = (Walk){.engine = engine,
                  .path = g_strdup(path),
                  .may_lack = may_lack,
+                 .since_us = qfs_boottime_us(),
                  .found = found,
                  .user_data = user_data};
   walk->rest = walk->path;

@@ -29,6 +29,7 @@
  */
 #include "fs/kernel/handle.h"
 #include "fs/kernel/notify.h"
+#include "fs/kernel/walks.h"
 
 #include <fcntl.h>
 #include <linux/fuse.h>
@@ -71,6 +72,7 @@ typedef struct {
   pid_t pid;           /* whose request the current one is */
   gboolean may_run_inline;
   gint64 now;        /* when the current request came */
+  gint64 since_us;   /* qfs_session_since_us */
   gint64 batched_us; /* since when nodes are left asleep; 0: none are */
   gboolean releases; /* ... which ends with the current request */
 } Worker;
@@ -157,6 +159,10 @@ gint64 qfs_session_request(guint *out_opcode) {
   if (out_opcode != NULL)
     *out_opcode = header->opcode;
   return worker->now;
+}
+
+gint64 qfs_session_since_us(void) {
+  return current_worker != NULL ? current_worker->since_us : 0;
 }
 
 static void release_nodes(Worker *worker) {
@@ -407,6 +413,8 @@ static gpointer serve(gpointer data) {
       break;
     worker->taken = FALSE;
     const gint64 batched_us = worker->batched_us;
+    if (fs->is_shared)
+      worker->since_us = qfs_walks_note_request(fs, &worker->buf);
     fuse_session_process_buf(fs->se, &worker->buf);
     if (batched_us != 0 && worker->releases)
       release_nodes(worker);

@@ -2,14 +2,17 @@
  *
  * LOOKUP always asks the engine; GETATTR answers from the inode's record while that is known to be
  * current (this daemon is the only writer, so it stays so until something here changes it).
+ * On a shared store both answer from the record as far as coherence.h allows.
  */
 #include "fs/kernel/atime.h"
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/handle.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
 #include "fs/kernel/pages.h"
 #include "fs/kernel/readers_and_truncation.h"
+#include "fs/kernel/walks.h"
 #include "fs/ops/ops_control.h"
 #include "fs/util/acl.h"
 
@@ -34,7 +37,7 @@ void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry) {
 }
 
 static void reply_absent(QfsCall *call) {
-  struct fuse_entry_param entry = {.entry_timeout = QFS_CACHE_SECONDS};
+  struct fuse_entry_param entry = {.entry_timeout = call->fs->is_shared ? 0 : QFS_CACHE_SECONDS};
   qfs_reply_entry(call, &entry);
 }
 
@@ -44,6 +47,10 @@ static void run_found(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
   gboolean found = !waits && qfs_inode_entry_locked(fs, call->inode, &entry);
+  if (found && fs->is_shared) {
+    entry.entry_timeout = qfs_coherence_entry_timeout_locked(call);
+    qfs_walks_note_answer_locked(call);
+  }
   g_mutex_unlock(&fs->lock);
   if (found)
     qfs_reply_entry(call, &entry);
@@ -57,7 +64,8 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     g_mutex_lock(&fs->lock);
     QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
     gboolean pending = inode != NULL && inode->pending;
-    if (inode != NULL && !pending && inode->mutations == 0 && call->generation == fs->generation)
+    if (inode != NULL && !pending && !fs->is_shared && inode->mutations == 0 &&
+        call->generation == fs->generation)
       qfs_inode_lose_name_locked(fs, inode, request->key); /* deleted behind the kernel's back */
     g_mutex_unlock(&fs->lock);
     if (pending && call->attempts++ < 8)
@@ -106,7 +114,16 @@ static void run_lookup(QfsCall *call) {
     qfs_reply_entry(call, &entry);
     return;
   }
+  if (fs->is_shared && inode != NULL && !qfs_inode_is_linked_locked(inode) &&
+      qfs_coherence_is_current_locked(fs, inode, call->since_us))
+    call->inode = qfs_inode_ref_locked(inode);
   g_mutex_unlock(&fs->lock);
+  if (call->inode != NULL) {
+    g_free(key);
+    call->run = run_found;
+    run_found(call);
+    return;
+  }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
   request->key = key;
   qfs_call_submit(call, request, lookup_done);
@@ -242,7 +259,10 @@ static void reply_shown_unlock(QfsCall *call, int otherwise) {
   QfsFs *fs = call->fs;
   struct stat st;
   const gboolean ok = qfs_inode_attr_locked(fs, call->inode, &st);
-  const double timeout = qfs_inode_attr_timeout_locked(call->inode);
+  const double timeout = fs->is_shared ? qfs_coherence_attr_timeout_locked(fs, call->inode)
+                                       : qfs_inode_attr_timeout_locked(fs, call->inode);
+  if (fs->is_shared)
+    qfs_walks_note_answer_locked(call);
   const gboolean other = ok && shows_other_locked(call->inode, call->thread, &st);
   g_mutex_unlock(&fs->lock);
   if (other)
@@ -257,7 +277,7 @@ static void reply_shown_unlock(QfsCall *call, int otherwise) {
 static void reply_known_unlock(QfsCall *call, int otherwise) {
   struct stat st;
   gboolean ok = qfs_inode_attr_locked(call->fs, call->inode, &st);
-  double timeout = qfs_inode_attr_timeout_locked(call->inode);
+  double timeout = qfs_inode_attr_timeout_locked(call->fs, call->inode);
   g_mutex_unlock(&call->fs->lock);
   if (ok)
     reply_attr(call, &st, timeout);
@@ -327,7 +347,8 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   if (inode != NULL && inode->emptied_by != 0 && inode->emptied_by != fuse_req_ctx(req)->pid)
     inode->watched_until_us = g_get_monotonic_time() + QFS_WATCHED_US;
   if (inode != NULL && inode->blocked == 0 && inode->dropping == 0 &&
-      inode->known >= QFS_KNOWN_ATTRS && (timeout = qfs_inode_attr_timeout_locked(inode)) != 0 &&
+      inode->known >= QFS_KNOWN_ATTRS &&
+      (timeout = qfs_inode_attr_timeout_locked(fs, inode)) != 0 &&
       qfs_inode_attr_locked(fs, inode, &st)) {
     /* the usual case, without a call */
     qfs_inode_unref_locked(fs, inode);
@@ -344,7 +365,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   else if (inode->replica)
     qfs_keys_getattr(call);
   else
-    run_getattr(call);
+    qfs_coherence_run(call);
 }
 
 /* --- setattr --- */
@@ -372,7 +393,9 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
     g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
   qfs_calls_run(woken);
-  if (request->status != QFS_OK)
+  if (qfs_inode_xattrs_outran(request))
+    qfs_call_run(call);
+  else if (request->status != QFS_OK)
     qfs_call_reply_status(call, "setattr", request->status);
 }
 
@@ -457,9 +480,11 @@ static void run_setattr(QfsCall *call) {
   request->data = acl_after_locked(call);
   if (call->mask & QFS_ATTR_SIZE)
     qfs_pages_cut_begins_locked(call, call->attr.size);
-  if (request->data != NULL) {
+  if (call->mask & QFS_ATTR_MODE)
+    qfs_inode_guard_xattrs_locked(fs, inode, request);
+  call->blocks = request->data != NULL;
+  if (call->blocks) {
     request->mask |= QFS_ATTR_XATTRS;
-    call->blocks = TRUE;
     inode->blocked++;
   }
   qfs_call_submit_mutation_unlock(call, inode, request, setattr_done);
@@ -587,6 +612,10 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
 
 /* --- statfs --- */
 
+#define ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
+#define ETCD_FILE_BYTES 1024                       /* about what a small file takes there */
+#define BUCKET_BYTES (G_GUINT64_CONSTANT(1) << 50) /* an object store tells no size */
+
 /* A disk that nodes share counts once. What is left holds every value K times. What is kept for
  * root is neither used nor available, as on the disk itself. */
 static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
@@ -614,6 +643,19 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
   st->f_namemax = QFS_NAME_MAX;
 }
 
+/* etcd's quota bounds the number of files, and without an object store their bytes, too. */
+static void sum_shared(const QfsSharedStatus *status, gboolean has_bucket, struct statvfs *st) {
+  const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : ETCD_QUOTA_DEFAULT;
+  const guint64 left = status->is_full ? 0 : quota - MIN(quota, status->db_used_bytes);
+  const guint64 bucket = has_bucket && !status->is_full ? BUCKET_BYTES : 0;
+  st->f_bsize = st->f_frsize = 4096;
+  st->f_blocks = (quota + bucket) / st->f_frsize;
+  st->f_bfree = st->f_bavail = (left + bucket) / st->f_frsize;
+  st->f_files = quota / ETCD_FILE_BYTES;
+  st->f_ffree = st->f_favail = left / ETCD_FILE_BYTES;
+  st->f_namemax = QFS_NAME_MAX;
+}
+
 /* With -o size= the store is as large as that, unless the disks are smaller. */
 static void apply_limit(guint64 size_max, guint64 used, struct statvfs *st) {
   if (size_max == 0)
@@ -630,7 +672,10 @@ static void op_statfs(fuse_req_t req, fuse_ino_t ino) {
   QfsFs *fs = fuse_req_userdata(req);
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   struct statvfs st = {0};
-  sum_disks(status, &st);
+  if (status->shared != NULL)
+    sum_shared(status->shared, fs->engine->config.etcd.chunks != NULL, &st);
+  else
+    sum_disks(status, &st);
   apply_limit(fs->engine->config.size_max, status->value_bytes, &st);
   qfs_engine_status_free(status);
   fuse_reply_statfs(req, &st);

@@ -27,7 +27,8 @@
 #include <string.h>
 
 #define PAGE_ENTRIES 512
-#define FIRST_COOKIE 2 /* "." and ".." come before entry 0 */
+#define SHARED_PAGE_ENTRIES 2048 /* each page is a request over the network */
+#define FIRST_COOKIE 2           /* "." and ".." come before entry 0 */
 
 typedef struct {
   guint64 first; /* ordinal of the first entry behind it */
@@ -64,6 +65,10 @@ struct QfsDirHandle {
 
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
   return (QfsDirHandle *)(gsize)fi->fh;
+}
+
+static guint page_entries(const QfsFs *fs) {
+  return fs->is_shared ? SHARED_PAGE_ENTRIES : PAGE_ENTRIES;
 }
 
 static void mark_clear(gpointer data) {
@@ -221,8 +226,17 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
                        struct fuse_entry_param *entry) {
   g_mutex_lock(&fs->lock);
   QfsInode *known = qfs_inode_by_key_locked(fs, record->key);
-  gboolean current = dir->changes == dir->inode->changes && dir->generation == fs->generation;
-  if (known == NULL && current && link && !dir->inode->control && qfs_record_is_link(record)) {
+  gboolean current =
+      dir->changes == dir->inode->changes && qfs_fs_is_certain_locked(fs, dir->generation);
+  /* On a shared store the page may be newer than the inode, or be of another file. */
+  if (fs->is_shared && known != NULL && !known->control && !known->pending) {
+    if (!qfs_record_is_link(record) && record->timestamp != 0)
+      qfs_inode_learn_locked(fs, known, record, QFS_KNOWN_ATTRS, dir->generation);
+    if (known->st_ino != record->number)
+      known = NULL;
+  }
+  if (known == NULL && current && link && !fs->is_shared && !dir->inode->control &&
+      qfs_record_is_link(record)) {
     known = qfs_names_of_link_locked(fs, record);
     if (known != NULL)
       qfs_inode_add_link_locked(fs, known, record->key);
@@ -395,7 +409,7 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
 static void ask_ahead(Ahead *ahead) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, ahead->key, ahead_done, ahead);
   request->after = g_strdup(ahead->after);
-  request->limit = PAGE_ENTRIES;
+  request->limit = page_entries(ahead->fs);
   qfs_session_hand_over();
   qfs_fs_submit(ahead->fs, request);
 }
@@ -404,7 +418,7 @@ static void ask_ahead(Ahead *ahead) {
 static gboolean is_as_new_locked(const QfsFs *fs, const Ahead *ahead) {
   const QfsInode *inode = ahead->dir->inode;
   return ahead->entries != NULL && inode->named && ahead->changes == inode->changes &&
-         ahead->generation == fs->generation;
+         qfs_fs_is_certain_locked(fs, ahead->generation);
 }
 
 /* --- fetching --- */
@@ -503,7 +517,7 @@ static void fetch_unlock(QfsCall *call, guint64 ordinal) {
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, NULL, NULL);
   request->after = from != NULL ? g_strdup(from->after) : NULL;
-  request->limit = PAGE_ENTRIES;
+  request->limit = page_entries(fs);
   g_mutex_unlock(&dir->lock);
 
   g_mutex_lock(&fs->lock);

@@ -1,6 +1,8 @@
 /* ops_file.c - read, write, fsync. There is no FLUSH handler: everything is published in WRITE, and
- * the ENOSYS that libfuse answers makes the kernel stop sending it. */
+ * the ENOSYS that libfuse answers makes the kernel stop sending it. A shared store: ops_flush.c. */
 #include "fs/kernel/atime.h"
+#include "fs/kernel/coherence.h"
+#include "fs/kernel/foreign.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/pages.h"
 #include "fs/kernel/readers_and_truncation.h"
@@ -312,22 +314,47 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   return TRUE;
 }
 
+static void run_shared_read(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  const gboolean is_lost = call->inode->shared.was_locked &&
+                           fs->engine->ops->has_lost_lock(fs->engine, call->inode->st_ino);
+  GSList *pins = is_cached(call) ? NULL : qfs_foreign_check_pin_locked(call->handle, call->offset);
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  call->run = run_read;
+  if (is_lost)
+    qfs_call_reply_status(call, "read under a lost lock", QFS_IO);
+  else
+    run_read(call);
+}
+
+/* Pages need no confirmation: the listener drops them, from now on also those that this fills. */
+static void read_shared(QfsCall *call) {
+  if (is_cached(call)) {
+    g_mutex_lock(&call->fs->lock);
+    qfs_pages_fill_locked(call->inode);
+    g_mutex_unlock(&call->fs->lock);
+    call->since_us = QFS_SINCE_ANY;
+  }
+  call->run = run_shared_read;
+  qfs_coherence_run(call);
+}
+
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *fi) {
   QfsHandle *handle = qfs_handle_of(fi);
-  if (handle->kind != QFS_HANDLE_CONTROL &&
+  const QfsFs *fs = fuse_req_userdata(req);
+  if (handle->kind != QFS_HANDLE_CONTROL && !fs->is_shared &&
       read_fast(req, handle, size, offset, fi->lock_owner == 0))
     return;
-  QfsCall *call = qfs_call_new(req, run_read);
-  g_mutex_lock(&call->fs->lock);
-  call->handle = qfs_handle_ref_locked(handle);
-  call->inode = qfs_inode_ref_locked(handle->inode);
-  g_mutex_unlock(&call->fs->lock);
-  call->fi = *fi;
+  QfsCall *call = qfs_call_new_on_handle(req, run_read, fi);
   call->size = size;
   call->offset = (guint64)offset;
   if (handle->kind == QFS_HANDLE_CONTROL)
     qfs_control_read_call(call);
+  else if (fs->is_shared)
+    read_shared(call);
   else
     run_read(call);
 }
@@ -456,7 +483,8 @@ static void run_write(QfsCall *call) {
     qfs_call_reply_errno(call, ESTALE);
     return;
   }
-  if (handle->kind == QFS_HANDLE_WRITER && qfs_stored_drop_capability_unlock(call))
+  if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_shared && !is_cached(call))) &&
+      qfs_stored_drop_capability_unlock(call))
     return;
   if (replaces && qfs_meeting_replace_first_unlock(call))
     return;
@@ -478,13 +506,7 @@ static void run_write(QfsCall *call) {
 
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size, off_t offset,
                      struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run_write);
-  QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
-  call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
-  call->inode = qfs_inode_ref_locked(call->handle->inode);
-  g_mutex_unlock(&fs->lock);
-  call->fi = *fi;
+  QfsCall *call = qfs_call_new_on_handle(req, run_write, fi);
   call->size = size;
   call->offset = (guint64)offset;
   call->data = qfs_session_take_bytes(buf, size);
@@ -521,13 +543,7 @@ static void run_fsync(QfsCall *call) {
 }
 
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run_fsync);
-  QfsFs *fs = call->fs;
-  g_mutex_lock(&fs->lock);
-  call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
-  call->inode = qfs_inode_ref_locked(call->handle->inode);
-  g_mutex_unlock(&fs->lock);
-  run_fsync(call);
+  run_fsync(qfs_call_new_on_handle(req, run_fsync, fi));
 }
 
 /* --- poll --- */

@@ -18,7 +18,8 @@ static void link_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   if (ok) {
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-    qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+    if (!fs->is_shared) /* moves.h */
+      qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
   }
   inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);

@@ -3,9 +3,13 @@
  * What loses its last name while it is open, be it by unlink or by a rename over it, stays readable
  * and writable: in the same step its record goes to a hidden key "/orphan/N", removed when the
  * kernel forgets the inode (or at the next mount).
+ *
+ * On a shared store a name may lead to another file by the time the engine changes it. There the
+ * answer says which inodes move (moves.h), and those that the call holds only keep requests apart.
  */
 #include "fs/kernel/former.h"
 #include "fs/kernel/handle.h"
+#include "fs/kernel/moves.h"
 #include "fs/kernel/name_count.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
@@ -111,12 +115,21 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
 
 /* --- removing --- */
 
+static gboolean is_open_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (!((const QfsHandle *)l->data)->closed)
+      return TRUE;
+  return FALSE;
+}
+
 /* Where the file goes if it loses its last name in `dir` now: a hidden key, newly allocated, if it
  * is open, or may be in a moment (former.h O3); else it becomes a former one, and goes nowhere.
  * `inode` may be NULL. */
 static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   if (inode == NULL)
     return NULL;
+  if (fs->is_shared)
+    return is_open_locked(inode) ? qfs_moves_orphan_key(inode) : NULL;
   if (!g_queue_is_empty(&inode->handles) || g_get_monotonic_time() < dir->contended_until_us)
     return g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
   qfs_former_prepare_locked(fs, inode);
@@ -134,11 +147,11 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   if (inode != NULL) {
     inode->blocked--;
-    if (request->status == QFS_OK && inode->named)
+    if (request->status == QFS_OK && inode->named && !fs->is_shared)
       qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
                                   call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
-    pins = qfs_former_begin_locked(inode, request->replaced);
+    pins = qfs_former_begin_locked(inode, fs->is_shared ? NULL : request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
       count = qfs_name_count_begin_locked(call, inode);
@@ -158,6 +171,8 @@ static void run_remove(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
+  if (fs->is_shared && call->holding)
+    inode = call->inode;
   if (error == 0 && inode != NULL && inode->pending_children > 0)
     error = ENOTEMPTY;
   if (error == 0 && call->holding && inode != call->inode)
@@ -176,6 +191,7 @@ static void run_remove(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = call->flags | QFS_REMOVE_MUST_EXIST;
   request->keep = keep;
+  request->only_number = keep != NULL && fs->is_shared ? inode->st_ino : 0;
   qfs_call_submit_mutation_unlock(call, inode, request, remove_done);
 }
 
@@ -206,6 +222,8 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsInode *source = call->inode, *target = call->target;
   qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
+  if (fs->is_shared)
+    return;
   if (!(call->flags & QFS_RENAME_EXCHANGE)) {
     if (target != NULL && target->named)
       qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
@@ -232,14 +250,16 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   if (request->status == QFS_OK)
     renamed_locked(call, request);
-  source->blocked--;
-  qfs_inode_mutated_locked(fs, source, request, call->generation);
-  woken = qfs_inode_wake_locked(source);
+  if (source != NULL) {
+    source->blocked--;
+    qfs_inode_mutated_locked(fs, source, request, call->generation);
+    woken = qfs_inode_wake_locked(source);
+  }
   if (target != NULL) {
     target->blocked--;
     if (request->status != QFS_OK)
       qfs_inode_invalidate_locked(fs, target);
-    pins = qfs_former_begin_locked(target, request->replaced);
+    pins = qfs_former_begin_locked(target, fs->is_shared ? NULL : request->replaced);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
       count = qfs_name_count_begin_locked(call, target);
@@ -264,11 +284,17 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
     return error;
   *source = qfs_inode_by_key_locked(fs, *key);
   *target = qfs_inode_by_key_locked(fs, *key2);
+  if (fs->is_shared && call->holding) {
+    *source = call->inode;
+    *target = call->target;
+  }
+  if (fs->is_shared && *source == NULL)
+    return 0;
   if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
     return ESTALE; /* the kernel names what it looked up */
   if (*target == *source)
     return 0;
-  if (*target != NULL && (call->flags & QFS_RENAME_NOREPLACE))
+  if (*target != NULL && !fs->is_shared && (call->flags & QFS_RENAME_NOREPLACE))
     return EEXIST;
   if (*target != NULL && (*target)->pending_children > 0 && !(call->flags & QFS_RENAME_EXCHANGE))
     return ENOTEMPTY;
@@ -288,18 +314,23 @@ static void run_rename(QfsCall *call) {
   QfsInode *source = NULL, *target = NULL;
   g_mutex_lock(&fs->lock);
   int error = rename_inodes_locked(call, &key, &key2, &source, &target);
-  if (error != 0 || source == target) {
+  if (error != 0 || (source != NULL && source == target)) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, error);
     return;
   }
-  if (settle_names_unlock(call, source, target) || qfs_call_hold_unlock(call, source, target))
+  if (settle_names_unlock(call, source, target))
+    return;
+  if (source == NULL) /* another host has just changed that name: only the target is held */
+    source = target;
+  if (source != NULL && qfs_call_hold_unlock(call, source, target != source ? target : NULL))
     return;
   char *keep = call->flags & QFS_RENAME_EXCHANGE ? NULL : keep_locked(fs, call->dir2, target);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->key2 = g_steal_pointer(&key2);
   request->flags = call->flags;
   request->keep = keep;
+  request->only_number = keep != NULL && fs->is_shared ? target->st_ino : 0;
   if (call->flags & QFS_RENAME_WHITEOUT)
     /* mode 0, device 0/0: an overlay takes the name for deleted */
     describe_locked(call, S_IFCHR, 0, request);

@@ -1,11 +1,14 @@
 /* ops_open.c - create, open, release: how a file's handle comes to be and what it owes (handle.h).
  */
 #include "fs/kernel/atime.h"
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/pages.h"
+#include "fs/kernel/permits.h"
 #include "fs/kernel/readers_and_truncation.h"
 #include "fs/ops/ops_control.h"
+#include "fs/ops/ops_lock.h"
 
 #include <fcntl.h>
 #include <string.h>
@@ -44,6 +47,8 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
+  if (fs->is_shared) /* ops_flush.c; a hot get has no time for it */
+    call->fi.noflush = handle->cached;
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
@@ -171,7 +176,8 @@ static void open_reader_unlock(QfsCall *call) {
   }
   gboolean direct = qfs_inode_is_contended_locked(inode) || (call->fi.flags & O_DIRECT) != 0 ||
                     qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) ||
-                    inode->key == NULL;
+                    inode->key == NULL ||
+                    (call->fs->is_shared && !qfs_coherence_may_cache_locked(call->fs, inode));
   /* Who gets a version pinned needs its bytes. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
     return;
@@ -196,9 +202,10 @@ static void open_reader_unlock(QfsCall *call) {
   answer_unlock(call, handle);
 }
 
-/* Where the kernel would put it into its pages may not be where it goes. */
-static gboolean appends(const QfsCall *call) {
-  return (call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY;
+/* Where the kernel would put an append into its pages may not be where it goes. A shared store: coherence.h K5. */
+static gboolean bypasses_cache(const QfsCall *call) {
+  return call->fs->is_shared ||
+         ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
 static void open_writer_unlock(QfsCall *call) {
@@ -236,7 +243,7 @@ static void open_both_unlock(QfsCall *call) {
       call->fs, call->inode,
       (call->fi.flags & O_ACCMODE) == O_RDONLY ? QFS_HANDLE_READER : QFS_HANDLE_BOTH,
       call->fi.flags);
-  handle->cached = !appends(call);
+  handle->cached = !bypasses_cache(call);
   call->fi.direct_io = !handle->cached;
   call->fi.keep_cache = 1;
   answer_unlock(call, handle);
@@ -294,6 +301,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new(req, run_open);
   call->inode = qfs_inode_get(call->fs, ino);
   call->fi = *fi;
+  call->got = call->fs->is_shared;         /* coherence.h K1 */
   if ((fi->flags & O_ACCMODE) == O_WRONLY) /* its writes are puts */
     call->operation = QFS_OPERATION_NONE;
   if (call->inode == NULL)
@@ -301,7 +309,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   else if (call->inode->control)
     qfs_control_open_call(call);
   else
-    run_open(call);
+    qfs_coherence_run(call);
 }
 
 /* --- create --- */
@@ -310,9 +318,8 @@ static void run_create(QfsCall *call);
 
 /* A new file by a write-only handle without O_EXCL: it is published with its first write, so that
  * nobody reads it empty. Lock held, released. */
-static void create_pending_unlock(QfsCall *call, const char *key) {
+static void create_pending_unlock(QfsCall *call, const char *key, guint64 number) {
   QfsFs *fs = call->fs;
-  const guint64 number = qfs_engine_number(fs->engine);
   if (number == 0) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_status(call, "create", QFS_NO_QUORUM);
@@ -320,6 +327,7 @@ static void create_pending_unlock(QfsCall *call, const char *key) {
   }
   QfsInode *inode = qfs_inode_new_pending_locked(fs, call->dir, key, number, &call->attr);
   qfs_creation_publish_later_locked(fs);
+  inode->shared.creator_gid = call->gid;
   inode->xattrs = g_steal_pointer(&call->xattrs);
   QfsHandle *handle = qfs_handle_new_locked(fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
   handle->owes = TRUE;
@@ -355,11 +363,19 @@ static void create_done(QfsCall *call, QfsRequest *request) {
                        : access == O_WRONLY ? QFS_HANDLE_WRITER
                                             : QFS_HANDLE_BOTH;
   QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, kind, call->fi.flags);
-  handle->cached = kind != QFS_HANDLE_WRITER && !appends(call);
+  handle->cached = kind != QFS_HANDLE_WRITER && !bypasses_cache(call);
   call->fi.direct_io = !handle->cached;
   call->fi.keep_cache = 1;
   call->fi.noflush = kind != QFS_HANDLE_BOTH;
   answer_unlock(call, handle);
+}
+
+/* The kernel checks no permission of a file that it takes for new. After ESTALE it finds the file
+ * that another host has made, and checks. */
+static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
+  const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
+  return call->fs->is_shared && call->uid != 0 &&
+         (call->uid != found->attr.uid || !qfs_permits(found, &caller, R_OK | W_OK));
 }
 
 static void create_found(QfsCall *call, QfsRequest *request) {
@@ -380,7 +396,7 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     return;
   }
   call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
-  gboolean file = S_ISREG(call->inode->mode);
+  gboolean file = S_ISREG(call->inode->mode) && !needs_check(call, request->record);
   g_mutex_unlock(&fs->lock);
   call->run = run_open;
   if (file)
@@ -402,6 +418,13 @@ static void create_in_engine(QfsCall *call, char *key) {
   request->xattrs = call->xattrs != NULL ? g_bytes_ref(call->xattrs) : NULL;
   g_mutex_lock(&call->fs->lock);
   qfs_call_submit_mutation_unlock(call, NULL, request, create_done);
+}
+
+/* May the first write create the file? It replaces what another host has made meanwhile, which is
+ * right only for O_TRUNC. */
+static gboolean may_defer(const QfsCall *call) {
+  return !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
+         !qfs_fs_is_tight(call->fs) && (!call->fs->is_shared || (call->fi.flags & O_TRUNC) != 0);
 }
 
 static void run_create(QfsCall *call) {
@@ -443,14 +466,15 @@ static void run_create(QfsCall *call) {
     call->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
     qfs_inode_child_attr_locked(fs, call->dir, mode, call->uid, call->gid, &call->attr);
   }
-  if (inode == NULL && !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
-      !qfs_fs_is_tight(fs)) {
-    create_pending_unlock(call, key);
+  const gboolean defers = inode == NULL && may_defer(call);
+  const guint64 number = defers ? qfs_engine_number(fs->engine) : 0;
+  if (defers && (number != 0 || !fs->is_shared)) {
+    create_pending_unlock(call, key, number);
     g_free(key);
     return;
   }
   g_mutex_unlock(&fs->lock);
-  if (inode != NULL && (call->fi.flags & O_EXCL) == 0)
+  if (inode != NULL && !fs->is_shared && (call->fi.flags & O_EXCL) == 0)
     call->got = TRUE; /* known to exist */
   create_in_engine(call, key);
 }
@@ -471,7 +495,10 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 /* --- release --- */
 
 static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  qfs_handle_close(fuse_req_userdata(req), qfs_handle_of(fi), FALSE);
+  QfsFs *fs = fuse_req_userdata(req);
+  if (fs->is_shared)
+    qfs_locks_release(fs, qfs_handle_of(fi));
+  qfs_handle_close(fs, qfs_handle_of(fi), FALSE);
   fuse_reply_err(req, 0);
 }
 

@@ -2,7 +2,10 @@
  * gets another inode, as if a file had been renamed over it, so that who has the old value open, or
  * is opening it, reads that to its end (former.h).
  */
+#include "fs/kernel/coherence.h"
+#include "fs/kernel/following.h"
 #include "fs/kernel/former.h"
+#include "fs/kernel/moves.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
 #include "fs/kernel/paths.h"
@@ -43,9 +46,8 @@ static void file_found(QfsCall *call, QfsRequest *request) {
     g_mutex_lock(&fs->lock);
     call->inode = qfs_names_inode_locked(fs, call->name, request->record, call->generation, TRUE);
     g_mutex_unlock(&fs->lock);
-  } else {
-    call->got = TRUE;
   }
+  call->got = request->status != QFS_OK || fs->is_shared;
   run_rpc(call);
 }
 
@@ -70,10 +72,13 @@ static void run_rpc(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);
   QfsInode *found = call->holding ? NULL : g_steal_pointer(&call->inode);
-  const gboolean waits = hold_file_unlock(call, qfs_inode_by_key_locked(fs, call->name));
+  const gboolean waits =
+      hold_file_unlock(call, call->holding ? call->inode : qfs_inode_by_key_locked(fs, call->name));
   if (!waits)
     g_mutex_unlock(&fs->lock);
   qfs_inode_unref(fs, found);
+  if (!waits && fs->is_shared)
+    qfs_coherence_before_change(call, call->name, NULL);
   if (!waits)
     qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
 }
@@ -102,14 +107,10 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
 
 /* The kernel forgets where the name leads, if it knows the directory: else it can't know that. */
 static void forget_name_locked(QfsFs *fs, const char *key, gboolean gentle) {
-  QfsInode *dir = qfs_paths_parent_locked(fs, key);
-  gsize len;
-  const char *name;
+  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
   if (dir == NULL)
     return;
-  qfs_key_split(key, &len, &name);
   dir->changes++;
-  qfs_notify_entry(fs->notify, dir->ino, name, gentle);
   qfs_notify_attr(fs->notify, dir->ino);
 }
 
@@ -133,6 +134,34 @@ static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
          inode->record != NULL && inode->record->number == request->record->number;
 }
 
+/* On a shared store the inode at the key may be of another file. The listener hears of a change
+ * whose outcome is unknown. */
+static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
+  qfs_coherence_mark_locked(fs, key);
+  if (request == NULL || request->status != QFS_OK || request->superseded)
+    return NULL;
+  qfs_moves_note_answer_locked(fs, request);
+  QfsRecord *last = request->replaced;
+  QfsInode *inode = qfs_record_exists(last) ? qfs_moves_inode_locked(fs, last->number) : NULL;
+  if (inode == NULL || inode->pending)
+    return NULL;
+  const gboolean stays =
+      qfs_record_exists(request->record) && request->record->number == last->number;
+  if (!stays && strcmp(last->key, key) == 0)
+    qfs_moves_note_locked(fs, last, TRUE);
+  qfs_following_keep_locked(fs, inode);
+  qfs_notify_attr(fs->notify, inode->ino);
+  if (!stays || request->type != QFS_REQUEST_WRITE || !S_ISREG(inode->mode) || !inode->named)
+    return NULL;
+  /* What was pinned before may be a version that another host has replaced since. */
+  GSList *pins = qfs_former_end_locked(inode);
+  if (inode->nlookup > 0) {
+    inode->kept = qfs_record_ref(last);
+    qfs_engine_pin(fs->engine, last->object);
+  }
+  return g_slist_concat(pins, replaced_locked(fs, inode, last));
+}
+
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
   QfsFs *fs = data;
   gboolean own = *key == '/'; /* the file's, of a file with several names */
@@ -144,8 +173,10 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (!own)
     forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
-  /* nothing of it is cached: it goes on as what was published */
-  if (inode != NULL && inode->pending) {
+  if (fs->is_shared) {
+    pins = changed_shared_locked(fs, key, request);
+  } else if (inode != NULL && inode->pending) {
+    /* nothing of it is cached: it goes on as what was published */
     qfs_inode_clear_debts_locked(inode);
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;

@@ -4,6 +4,7 @@
  * long as the range is no longer than PIECE; a longer one is several, which skip what is a hole
  * already.
  */
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/handle.h"
 #include "fs/kernel/pages.h"
 #include "fs/ops/ops_control.h"
@@ -15,17 +16,6 @@
 /* Some thousand rows of chunks that become empty. */
 #define PIECE (G_GUINT64_CONSTANT(256) << 20)
 #define ATTEMPTS_MAX 16
-
-/* What an operation on an open file works on. */
-static QfsCall *call_new(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run);
-  g_mutex_lock(&call->fs->lock);
-  call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
-  call->inode = qfs_inode_ref_locked(call->handle->inode);
-  g_mutex_unlock(&call->fs->lock);
-  call->fi = *fi;
-  return call;
-}
 
 /* The engine's answer makes the record current. Lock held; TRUE: released, and `then` follows. */
 static gboolean get_first_unlock(QfsCall *call, QfsCallDone then) {
@@ -130,13 +120,13 @@ static void run_seek(QfsCall *call) {
 
 static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
                      struct fuse_file_info *fi) {
-  QfsCall *call = call_new(req, run_seek, fi);
+  QfsCall *call = qfs_call_new_on_handle(req, run_seek, fi);
   call->offset = (guint64)offset;
   call->flags = (guint)whence;
   if ((whence != SEEK_DATA && whence != SEEK_HOLE) || call->handle->kind == QFS_HANDLE_CONTROL)
     qfs_call_reply_errno(call, EINVAL);
   else
-    run_seek(call);
+    qfs_coherence_run(call);
 }
 
 /* --- fallocate: [offset, offset + size) is what is left to do; `mask`: the flags of the WRITE
@@ -266,7 +256,7 @@ static void run_reserve(QfsCall *call) {
 
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t length,
                          struct fuse_file_info *fi) {
-  QfsCall *call = call_new(req, run_fallocate, fi);
+  QfsCall *call = qfs_call_new_on_handle(req, run_fallocate, fi);
   call->offset = (guint64)offset;
   call->size = (guint64)length;
   gboolean keep = (mode & FALLOC_FL_KEEP_SIZE) != 0;
@@ -281,7 +271,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     run_reserve(call);
   } else {
     call->mask = zero ? QFS_WRITE_ZERO | (keep ? QFS_WRITE_KEEP_SIZE : 0) : QFS_WRITE_GROW;
-    run_fallocate(call);
+    qfs_coherence_run(call);
   }
 }
 

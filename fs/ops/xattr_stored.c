@@ -7,6 +7,7 @@
  * Threading: any session thread.
  */
 #include "fs/ops/xattr_stored.h"
+#include "fs/kernel/coherence.h"
 #include "fs/kernel/former.h"
 #include "fs/ops/ops_control.h"
 #include "fs/util/acl.h"
@@ -16,6 +17,7 @@
 
 #define ATTEMPTS_MAX 16
 #define GROUPS_MAX 1024
+#define CAPABILITY "security.capability"
 
 /* The newest list; FALSE: the engine must be asked first. Referenced, NULL: none. Lock held. */
 static gboolean list_locked(QfsInode *inode, GBytes **out) {
@@ -123,7 +125,11 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   }
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
-  if (inode != NULL && inode->blocked == 0 && list_locked(inode, &list)) {
+  /* The kernel asks for capabilities by itself, of a file that it has opened before. */
+  const gint64 since_us = g_strcmp0(name, CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
+  if (inode != NULL && inode->blocked == 0 &&
+      (!fs->is_shared || qfs_coherence_is_current_locked(fs, inode, since_us)) &&
+      list_locked(inode, &list)) {
     qfs_inode_unref_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
     answer(req, list, name, space);
@@ -134,10 +140,11 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   call->inode = inode;
   call->name = g_strdup(name);
   call->size = space;
+  call->since_us = since_us;
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    run_get(call);
+    qfs_coherence_run(call);
 }
 
 /* --- set and remove --- */
@@ -152,7 +159,10 @@ static void changed(QfsCall *call, QfsRequest *request) {
     qfs_notify_attr(fs->notify, inode->ino);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
-  qfs_call_reply_status(call, "setxattr", request->status);
+  if (qfs_inode_xattrs_outran(request))
+    qfs_call_run(call);
+  else
+    qfs_call_reply_status(call, "setxattr", request->status);
   qfs_calls_run(woken);
 }
 
@@ -221,6 +231,7 @@ static void run_change(QfsCall *call) {
     qfs_call_reply_errno(call, 0);
     return;
   }
+  qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
   qfs_call_submit_mutation_unlock(call, inode, request, changed);
 }
@@ -242,7 +253,7 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
     g_mutex_unlock(&call->fs->lock);
     call->got_group = is_in_group(call, gid);
   }
-  run_change(call);
+  qfs_coherence_run(call);
 }
 
 /* --- what a write takes away --- */
@@ -255,7 +266,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
-  if (request->status == QFS_OK)
+  if (request->status == QFS_OK || qfs_inode_xattrs_outran(request))
     qfs_call_run(call);
   else
     qfs_call_reply_status(call, "write", request->status);
@@ -263,7 +274,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
 }
 
 gboolean qfs_stored_drop_capability_unlock(QfsCall *call) {
-  static const char name[] = "security.capability";
+  static const char name[] = CAPABILITY;
   QfsInode *inode = call->inode;
   gsize len;
   if (inode->record == NULL || g_bytes_get_size(inode->record->xattrs) == 0 ||
@@ -273,6 +284,7 @@ gboolean qfs_stored_drop_capability_unlock(QfsCall *call) {
   qfs_xattrs_change(inode->record->xattrs, name, NULL, 0, QFS_XATTR_SET, &request->data);
   request->mask = QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
+  qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
   qfs_call_submit_mutation_unlock(call, inode, request, dropped);
   return TRUE;

@@ -1,0 +1,184 @@
+/* foreign.c - see foreign.h. */
+#include "fs/kernel/foreign.h"
+#include "fs/kernel/coherence.h"
+#include "fs/kernel/following.h"
+#include "fs/kernel/moves.h"
+#include "fs/kernel/names.h"
+#include "fs/kernel/pages.h"
+#include "fs/kernel/paths.h"
+
+/* A reader of the page cache that only lacks a processor is waited for so long after its open. */
+#define READER_WAIT_MAX_US 500000
+#define READER_LOOK_US 200
+
+static gboolean is_file(const QfsRecord *record) {
+  return record != NULL && !qfs_record_is_link(record);
+}
+
+static gboolean keeps_name(const QfsForeignWrite *write) {
+  return write->before != NULL && write->after != NULL &&
+         write->before->number == write->after->number;
+}
+
+static QfsInode *inode_of_locked(const QfsFs *fs, const QfsRecord *record) {
+  return record != NULL ? qfs_moves_inode_locked(fs, qfs_inode_number(record)) : NULL;
+}
+
+/* --- readers --- */
+
+static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    const gint64 age_us = g_get_monotonic_time() - handle->opened_us;
+    if (handle->cached && !handle->closed && age_us < READER_WAIT_MAX_US &&
+        (age_us < QFS_ACTIVE_US || qfs_thread_state(handle->thread, NULL) == 'R'))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* The page cache can't hold two versions. So who has just opened the file gets a moment to read it,
+ * as before a `>` on this host. Such a reader needs no request (coherence.h K5), and later ones
+ * bypass the cache. Releases the lock meanwhile. */
+static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
+  QfsInode *inode;
+  while ((inode = inode_of_locked(fs, replaced)) != NULL && has_new_cached_reader_locked(inode)) {
+    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+    g_mutex_unlock(&fs->lock);
+    g_usleep(READER_LOOK_US);
+    g_mutex_lock(&fs->lock);
+  }
+}
+
+GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
+  const QfsInode *inode = handle->inode;
+  if (offset == 0 && handle->next_offset != 0) { /* another pass */
+    handle->next_offset = 0;
+    return qfs_handle_unpin_locked(handle, NULL);
+  }
+  if (handle->pin == NULL || offset == 0)
+    return NULL;
+  const guint64 pinned = handle->pin->timestamp;
+  if (pinned >= inode->shared.replaced && pinned < inode->shared.patched)
+    return qfs_handle_unpin_locked(handle, NULL);
+  if (pinned < inode->shared.replaced || handle->pin->digest == inode->record->digest)
+    handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
+  return NULL;
+}
+
+/* --- one key --- */
+
+static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
+  inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+  qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  if (!write->replaces) {
+    inode->shared.patched = write->after->timestamp;
+    return;
+  }
+  inode->shared.replaced = write->after->timestamp;
+  if (!inode->pending)
+    qfs_inode_clear_debts_locked(inode); /* handle.h H1 */
+}
+
+/* The file stays at its key. */
+static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
+  const QfsAttr *before = &write->before->attr, *after = &write->after->attr;
+  if (S_ISREG(inode->mode) && (write->replaces || write->before->digest != write->after->digest))
+    bytes_changed_locked(fs, inode, write);
+  if (after->mtime_ns != before->mtime_ns &&
+      (after->ctime_ns >= inode->times_ns || !inode->times_dirty))
+    inode->times_ns = 0; /* a directory's remembered times give way */
+}
+
+/* The file has left its key. The other keys of the transaction show where it went. */
+static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeignWrite *writes,
+                             guint n) {
+  for (guint i = 0; i < n; i++) {
+    const QfsRecord *after = writes[i].after;
+    if (is_file(after) && after->number == before->number &&
+        !qfs_key_is_in(after->key, QFS_ORPHAN_DIR)) {
+      qfs_moves_note_locked(fs, after, FALSE);
+      return;
+    }
+  }
+  if (!qfs_key_is_in(before->key, QFS_ORPHAN_DIR))
+    qfs_moves_note_locked(fs, before, TRUE);
+}
+
+/* The other host stores the directory's times up to a second later. They are shown here at once. */
+static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
+  QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
+  if (dir != NULL)
+    dir->times_ns = MAX(dir->times_ns, qfs_fs_now_ns());
+  if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))
+    qfs_paths_drop_entry_locked(fs, write->key, FALSE); /* it would hold a removed file */
+  qfs_names_drop_link_locked(fs, write->key);
+  voids = qfs_coherence_forget_attr_locked(dir, voids);
+  return qfs_coherence_forget_entry_locked(fs, inode_of_locked(fs, write->before), write->key,
+                                           FALSE, voids);
+}
+
+static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
+  QfsInode *inode = inode_of_locked(fs, write->before);
+  qfs_coherence_mark_locked(fs, write->key);
+  if (!keeps_name(write) && write->before != write->after)
+    voids = name_changed_locked(fs, write, voids);
+  else if (inode != NULL && is_file(write->before) && is_file(write->after))
+    file_changed_locked(fs, inode, write);
+  return qfs_coherence_forget_attr_locked(inode, voids);
+}
+
+/* After the moves. */
+static void follow_locked(QfsFs *fs, const QfsForeignWrite *write) {
+  const gboolean is_kept = write->after != NULL && qfs_key_is_in(write->key, QFS_ORPHAN_DIR);
+  QfsInode *inode = inode_of_locked(fs, write->after);
+  if (inode != NULL && qfs_record_is_link(write->after))
+    qfs_names_offer_link_locked(fs, inode, write->key, fs->generation);
+  if (!is_kept)
+    inode = inode_of_locked(fs, write->before);
+  if (inode == NULL)
+    return;
+  if (is_kept) {
+    inode->shared.is_kept_elsewhere = TRUE;
+    qfs_coherence_mark_locked(fs, inode->key);
+  }
+  qfs_following_keep_locked(fs, inode);
+}
+
+/* --- all keys --- */
+
+static GSList *forget_all_locked(QfsFs *fs) {
+  GSList *voids = NULL;
+  GHashTableIter iter;
+  gpointer value;
+  qfs_coherence_mark_locked(fs, NULL);
+  g_hash_table_iter_init(&iter, fs->by_file);
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    QfsInode *inode = value;
+    if (inode->record != NULL)
+      inode->shared.replaced = inode->record->timestamp + 1;
+    if (!inode->times_dirty)
+      inode->times_ns = 0;
+    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+    voids = qfs_coherence_forget_attr_locked(inode, voids);
+    voids = qfs_coherence_forget_entry_locked(fs, inode, inode->key, TRUE, voids);
+  }
+  return voids;
+}
+
+void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
+  g_mutex_lock(&fs->lock);
+  GSList *voids = n == 0 ? forget_all_locked(fs) : NULL;
+  for (guint i = 0; i < n; i++)
+    if (writes[i].replaces && keeps_name(&writes[i]))
+      wait_for_readers_locked(fs, writes[i].before);
+  for (guint i = 0; i < n; i++)
+    voids = forget_locked(fs, &writes[i], voids);
+  for (guint i = 0; i < n; i++)
+    if (is_file(writes[i].before) && !(keeps_name(&writes[i]) && is_file(writes[i].after)))
+      file_left_locked(fs, writes[i].before, writes, n);
+  for (guint i = 0; i < n; i++)
+    follow_locked(fs, &writes[i]);
+  g_mutex_unlock(&fs->lock);
+  qfs_coherence_void(fs, voids);
+}
