@@ -161,6 +161,8 @@ enum {
   QFS_LOCK_TEST = 1 << 0, /* nothing is set */
   QFS_LOCK_WAIT = 1 << 1, /* QFS_BUSY only after 200 ms: the requester may then ask again */
 };
+/* The engine may leave the tail of a value out, and then sets `more`. */
+enum { QFS_GET_ATTRS = 1 << 0 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
 /* Tombstones are among the entries, in the order of names, and count towards `limit`. The directory
  * need not exist: `key` may be the number that a tombstone keeps. */
@@ -279,6 +281,12 @@ void qfs_request_free(QfsRequest *request); /* accepts NULL */
 /* Does it only note that a value was read? */
 static inline gboolean qfs_is_note_of_reading(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
+}
+
+/* Does it give a value all its bytes anew? */
+static inline gboolean qfs_is_replacing_write(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_WRITE &&
+         (request->flags & (QFS_WRITE_REPLACE | QFS_WRITE_IMPORT)) != 0;
 }
 
 G_END_DECLS

@@ -139,6 +139,13 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
   return plan;
 }
 
+QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored) {
+  QfsPlan *plan = plan_new();
+  plan->stored = stored;
+  put_chunks(plan, 0, offset, data);
+  return plan;
+}
+
 /* A value that got longer by a hole must not leave space for a tail beyond the limit: it moves into
  * chunks. */
 static void extend_by_hole(QfsPlan *plan, const QfsRecord *base) {

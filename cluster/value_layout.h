@@ -38,6 +38,8 @@ typedef struct {
 /* `base` NULL or with `replace`: the value is built from nothing. Inline up to QFS_INLINE_MAX when
  * built from nothing, else up to QFS_TAIL_MAX of tail. */
 QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset, GBytes *data);
+/* All of `data` in chunks, for a staged object that has `stored` bytes before `offset`. */
+QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored);
 /* Each chunk that a change cuts off takes an entry of its plan and a row at each holder, also where
  * there was a hole. With more of them than this no plan is made. Truncating to nothing cuts off
  * none. */

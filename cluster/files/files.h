@@ -16,8 +16,8 @@
 
 G_BEGIN_DECLS
 
-/* Runs the rule of txn->request: a GET, WRITE (not STAGE), CREATE, SETATTR, REMOVE, RENAME or LINK.
- * The decision is in `txn`, unless the engine left a question unanswered. */
+/* Runs the rule of txn->request: a GET, WRITE (not STAGE), CREATE, SETATTR, REMOVE, RENAME, LINK or
+ * KEEP. The decision is in `txn`, unless the engine left a question unanswered. */
 void qfs_files_decide(QfsTxn *txn);
 
 static inline gboolean qfs_is_directory(const QfsRecord *record) {

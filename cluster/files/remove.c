@@ -103,3 +103,18 @@ void qfs_rule_remove(QfsTxn *txn) {
   else
     remove_entry(txn, &name);
 }
+
+/* KEEP: another host has removed the file without knowing that this one has it open. */
+void qfs_rule_keep(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  const QfsRecord *kept;
+  if (!qfs_txn_get(txn, request->key, &kept))
+    return;
+  if (!qfs_record_exists(kept)) {
+    QfsRecord *file =
+        qfs_next_version(txn, request->record, request->key, request->record->timestamp);
+    file->attr.nlink = 0;
+    kept = qfs_txn_put(txn, kept, file);
+  }
+  qfs_txn_answer(txn, kept, NULL);
+}

@@ -15,6 +15,7 @@ void qfs_rule_setattr(QfsTxn *txn); /* write.c */
 void qfs_rule_create(QfsTxn *txn);  /* create.c */
 void qfs_rule_remove(QfsTxn *txn);  /* remove.c */
 void qfs_rule_rename(QfsTxn *txn);  /* rename.c */
+void qfs_rule_keep(QfsTxn *txn);    /* remove.c */
 void qfs_rule_link(QfsTxn *txn);    /* links.c */
 
 void qfs_rule_import(QfsTxn *txn);      /* import.c */
@@ -86,11 +87,6 @@ gboolean qfs_superseded(QfsTxn *txn, const QfsRecord *stored, guint64 by);
 /* As qfs_txn_tell, unless request->key is a file without a name. */
 void qfs_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key);
 
-/* Replaces a field of a record; takes `bytes` over. */
-static inline void qfs_set_bytes(GBytes **field, GBytes *bytes) {
-  g_bytes_unref(*field);
-  *field = bytes;
-}
 /* Is it a key of the store's own that no name leads to, as that of an open file that was
  * removed? */
 static inline gboolean qfs_key_is_nameless(const char *key) {

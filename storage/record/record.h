@@ -114,6 +114,11 @@ typedef struct {
 
 /* No bytes, always the same ones: a new reference. */
 GBytes *qfs_bytes_none(void);
+/* Replaces a field of a record; takes `bytes` over. */
+static inline void qfs_set_bytes(GBytes **field, GBytes *bytes) {
+  g_bytes_unref(*field);
+  *field = bytes;
+}
 
 /* zeroed, empty tail, xattrs and spans, kind TOMBSTONE */
 QfsRecord *qfs_record_new(const char *key);

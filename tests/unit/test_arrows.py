@@ -16,7 +16,7 @@ FLOORS = [
     "cluster/replicas/protocol", "cluster/replicas/node", "cluster/replicas/membership", "cluster/replicas/replication",
     "cluster/replicas/requests", "cluster/replicas/gc", "cluster/replicas/rebalance", "cluster/replicas/repair",
     "cluster/replicas/recovery", "cluster/replicas/runtime",
-    "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/requests", "cluster/etcd",
+    "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/gc", "cluster/etcd/requests", "cluster/etcd",
     "cluster/etcd/client/generated", "cluster/etcd/client", "cluster/etcd/runtime",
     "fs/util", "fs/mount", "fs/kernel", "fs/control", "fs/ops", "fs", "fs/copy", "fs/cli",
 ]

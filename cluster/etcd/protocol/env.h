@@ -20,6 +20,8 @@ typedef void (*EtcdWatchFunc)(EtcdOutcome outcome, const GArray *events, gpointe
 
 typedef struct EtcdEnv EtcdEnv;
 struct EtcdEnv {
+  gsize cache_bytes; /* of each of the host's two caches; 0: the default */
+
   gint64 (*now_us)(EtcdEnv *env); /* qfs_boottime_us */
   gint64 (*wall_ns)(EtcdEnv *env);
 

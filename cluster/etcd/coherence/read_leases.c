@@ -1,0 +1,292 @@
+/* read_leases.c - see read_leases.h. */
+#include "cluster/etcd/coherence/read_leases.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "storage/broken.h"
+
+#define LEASES_MAX 4096 /* reads in further directories are confirmed one by one */
+#define PROMISE_US G_USEC_PER_SEC
+#define SWEEP_US (G_USEC_PER_SEC / 2)
+/* A lease goes back after so long without a read; sooner, if it makes another host wait. */
+#define UNUSED_US (60 * G_USEC_PER_SEC)
+#define UNUSED_IN_THE_WAY_US (2 * G_USEC_PER_SEC)
+#define LONG_LISTING 200
+#define AFTER_LISTING_US (2 * G_USEC_PER_SEC)
+#define PER_NAME_US 2000
+
+typedef struct {
+  guint64 directory;
+  gint64 revision; /* of its key; 0: the mirror has none */
+  gboolean is_ending;
+  gint64 used_us;  /* the last read; promises end PROMISE_US later */
+  gint64 first_us; /* `since_us` of the first read */
+  gint64 ask_us;   /* it is not asked for again until then */
+} Lease;
+
+void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session) {
+  *leases = (EtcdReadLeases){.session = session};
+  leases->wanted_until_us = session->config->read_leases ? G_MAXINT64 : 0;
+  g_mutex_init(&leases->lock);
+  leases->leases = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
+  leases->writing = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+}
+
+void etcd_read_leases_clear(EtcdReadLeases *leases) {
+  etcd_drop(&leases->ack);
+  g_hash_table_unref(leases->leases);
+  g_hash_table_unref(leases->writing);
+  g_mutex_clear(&leases->lock);
+}
+
+static EtcdIo *io_of(const EtcdReadLeases *leases) {
+  return leases->session->mirror->io;
+}
+
+/* The root's record counts as in the root. The store's own keys share the number 0. */
+static guint64 directory_of(const char *key) {
+  return *key == '\0' ? QFS_ROOT_NUMBER : qfs_key_dir(key);
+}
+
+gboolean etcd_event_directory(const EtcdRow *event, guint64 *out) {
+  if (!g_str_has_prefix(event->key, ETCD_ENTRIES) && !g_str_has_prefix(event->key, ETCD_TOMBSTONES))
+    return FALSE;
+  *out = directory_of(etcd_key_file(event->key));
+  return TRUE;
+}
+
+static EtcdKey key_of(const EtcdReadLeases *leases, guint64 directory) {
+  return etcd_session_key(leases->session, etcd_table(ETCD_READ_LEASES, directory).text);
+}
+
+static Lease *lease_locked(EtcdReadLeases *leases, guint64 directory) {
+  Lease *lease = g_hash_table_lookup(leases->leases, &directory);
+  if (lease == NULL) {
+    lease = g_new0(Lease, 1);
+    lease->directory = directory;
+    g_hash_table_insert(leases->leases, &lease->directory, lease);
+  }
+  return lease;
+}
+
+/* ---- reading under them ---- */
+
+/* How long the lease on `key` certainly lasts; not positive: there is none. */
+static gint64 use_locked(EtcdReadLeases *leases, const char *key, gint64 now_us) {
+  const guint64 directory = directory_of(key);
+  Lease *lease = g_hash_table_lookup(leases->leases, &directory);
+  if (lease == NULL || lease->revision == 0 || lease->is_ending)
+    return 0;
+  lease->used_us = MAX(lease->used_us, now_us);
+  const gint64 left_us = leases->session->valid_until_us - now_us;
+  return BROKEN(etcd_answer_after_lease) ? PROMISE_US : MIN(left_us, PROMISE_US);
+}
+
+static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {
+  return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_own_write_covered);
+}
+
+gboolean etcd_read_leases_is_writing(EtcdReadLeases *leases, const char *key) {
+  g_mutex_lock(&leases->lock);
+  const gboolean is_writing = is_writing_locked(leases, key);
+  g_mutex_unlock(&leases->lock);
+  return is_writing;
+}
+
+gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key) {
+  g_mutex_lock(&leases->lock);
+  const gboolean covers =
+      !is_writing_locked(leases, key) && use_locked(leases, key, etcd_now_us(io_of(leases))) > 0;
+  g_mutex_unlock(&leases->lock);
+  return covers;
+}
+
+gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint64 since_us) {
+  const EtcdSession *session = leases->session;
+  const gint64 now_us = etcd_now_us(io_of(leases));
+  const gint64 fresh_until_us =
+      session->mirror->confirmed_us + (gint64)session->config->stale_reads_ms * 1000;
+  g_mutex_lock(&leases->lock);
+  const gboolean is_writing = is_writing_locked(leases, key);
+  const gint64 leased_us = use_locked(leases, key, now_us);
+  g_mutex_unlock(&leases->lock);
+  if (is_writing || (leased_us <= 0 && fresh_until_us < (since_us != 0 ? since_us : now_us)))
+    return -1;
+  return MAX(MAX(leased_us, fresh_until_us - now_us), 0);
+}
+
+void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int delta) {
+  g_mutex_lock(&leases->lock);
+  const int count = GPOINTER_TO_INT(g_hash_table_lookup(leases->writing, key)) + delta;
+  if (count > 0)
+    g_hash_table_insert(leases->writing, g_strdup(key), GINT_TO_POINTER(count));
+  else
+    g_hash_table_remove(leases->writing, key);
+  g_mutex_unlock(&leases->lock);
+}
+
+/* ---- taking them, and giving them back ---- */
+
+static void ask(EtcdReadLeases *leases, guint64 directory) {
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, key_of(leases, directory).text, NULL, 0);
+  etcd_session_put(leases->session, txn->then, etcd_table(ETCD_READ_LEASES, directory).text,
+                   qfs_bytes_none());
+  etcd_post(io_of(leases), txn);
+}
+
+/* `since_us` 0: without waiting for a second read. */
+void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 since_us) {
+  const guint64 directory = directory_of(key);
+  const gint64 now_us = etcd_now_us(io_of(leases));
+  if (now_us >= leases->wanted_until_us || !etcd_session_may_write(leases->session))
+    return;
+  g_mutex_lock(&leases->lock);
+  gboolean asks = FALSE;
+  if (g_hash_table_size(leases->leases) < LEASES_MAX ||
+      g_hash_table_contains(leases->leases, &directory)) {
+    Lease *lease = lease_locked(leases, directory);
+    if (lease->first_us == 0)
+      lease->first_us = MAX(since_us, 1);
+    if (lease->revision == 0)
+      lease->used_us = now_us;
+    asks = lease->revision == 0 && since_us != lease->first_us &&
+           etcd_is_due(io_of(leases), &lease->ask_us, G_USEC_PER_SEC);
+  }
+  g_mutex_unlock(&leases->lock);
+  if (asks)
+    ask(leases, directory);
+}
+
+void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guint names) {
+  const gint64 now_us = etcd_now_us(io_of(leases));
+  if (names < LONG_LISTING)
+    return;
+  leases->wanted_until_us =
+      MAX(leases->wanted_until_us, now_us + AFTER_LISTING_US + (gint64)names * PER_NAME_US);
+  etcd_read_leases_note_read(leases, key, 0);
+}
+
+/* The comparison keeps a late request from ending a later lease. */
+static void give_back(EtcdReadLeases *leases, const Lease *lease) {
+  const EtcdKey key = key_of(leases, lease->directory);
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, lease->revision);
+  etcd_delete(txn->then, key.text, NULL);
+  etcd_post(io_of(leases), txn);
+}
+
+static void look_up_locked(EtcdReadLeases *leases, Lease *lease) {
+  const EtcdSlot *slot =
+      etcd_mirror_find(leases->session->mirror, key_of(leases, lease->directory).text);
+  const gint64 revision = slot != NULL ? slot->revision : 0;
+  lease->is_ending = lease->is_ending && revision == lease->revision;
+  lease->revision = revision;
+}
+
+/* TRUE: the lease is to be forgotten. */
+static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) {
+  EtcdReadLeases *leases = data;
+  Lease *lease = value;
+  const gint64 now_us = etcd_now_us(io_of(leases));
+  look_up_locked(leases, lease);
+  const gboolean is_unwanted =
+      now_us >= leases->wanted_until_us || now_us >= lease->used_us + UNUSED_US;
+  if (lease->revision == 0)
+    return is_unwanted;
+  lease->is_ending |= is_unwanted;
+  if (lease->is_ending && now_us >= lease->used_us + PROMISE_US && /* D4 */
+      etcd_is_due(io_of(leases), &lease->ask_us, 5 * G_USEC_PER_SEC))
+    give_back(leases, lease);
+  return FALSE;
+}
+
+/* ---- acknowledging ---- */
+
+gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session) {
+  const EtcdSlot *ack = etcd_mirror_find(mirror, etcd_key(ETCD_ACKS, session).text);
+  return ack != NULL ? (gint64)etcd_counter_read(ack->value) : 0;
+}
+
+static void owe(EtcdReadLeases *leases) {
+  if (leases->owed == 0)
+    leases->owed_us = etcd_now_us(io_of(leases));
+  leases->owed = leases->session->mirror->applied;
+}
+
+/* After a snapshot of the mirror, and for visibility.h V3. */
+static void owe_for_all_locked(EtcdReadLeases *leases) {
+  ETCD_FOR_EACH (slot, leases->session->mirror, ETCD_READ_LEASES) {
+    if (etcd_session_of(slot->key) != leases->session->id)
+      continue;
+    look_up_locked(leases, lease_locked(leases, etcd_key_number(ETCD_READ_LEASES, slot->key, 0)));
+    owe(leases);
+  }
+}
+
+static void follow_locked(EtcdReadLeases *leases, const EtcdRow *event, gboolean is_own) {
+  guint64 directory;
+  if (etcd_event_directory(event, &directory)) {
+    Lease *lease = g_hash_table_lookup(leases->leases, &directory);
+    if (is_own || lease == NULL || lease->revision == 0)
+      return;
+    owe(leases);
+    lease->is_ending |= etcd_now_us(io_of(leases)) >= lease->used_us + UNUSED_IN_THE_WAY_US;
+  } else if (g_str_has_prefix(event->key, ETCD_GUARDS) && event->value != NULL) {
+    owe_for_all_locked(leases);
+  } else if (g_str_has_prefix(event->key, ETCD_READ_LEASES) &&
+             etcd_session_of(event->key) == leases->session->id) {
+    look_up_locked(leases, lease_locked(leases, etcd_key_number(ETCD_READ_LEASES, event->key, 0)));
+  }
+}
+
+void etcd_read_leases_follow(EtcdReadLeases *leases, const GArray *events, gboolean is_own) {
+  g_mutex_lock(&leases->lock);
+  for (guint i = 0; i < events->len; i++)
+    follow_locked(leases, &g_array_index(events, EtcdRow, i), is_own);
+  g_mutex_unlock(&leases->lock);
+}
+
+/* The comparison keeps a late request from taking a later acknowledgement back. */
+static void send_ack(EtcdReadLeases *leases) {
+  const EtcdKey key = etcd_session_key(leases->session, ETCD_ACKS);
+  EtcdTxn *txn = etcd_txn_new();
+  leases->sent = leases->session->mirror->applied;
+  etcd_if_value(txn, ETCD_VALUE_BELOW, key.text, etcd_counter_new((guint64)leases->sent));
+  etcd_session_put(leases->session, txn->then, ETCD_ACKS, etcd_counter_new((guint64)leases->sent));
+  leases->ack = etcd_send(io_of(leases), txn);
+}
+
+static void acknowledge(EtcdReadLeases *leases) {
+  const EtcdReply *reply = etcd_await(&leases->ack);
+  if (reply != NULL && reply->outcome != ETCD_OK) {
+    etcd_session_end(leases->session); /* then others need not wait */
+  } else if (reply != NULL) {
+    leases->owed = leases->owed > leases->sent ? leases->owed : 0;
+    leases->owed_us = etcd_now_us(io_of(leases));
+    etcd_drop(&leases->ack);
+  }
+  if (leases->owed != 0 && leases->ack == NULL)
+    send_ack(leases);
+}
+
+gboolean etcd_read_leases_are_overdue(const EtcdReadLeases *leases) {
+  const gint64 lease_us = (gint64)leases->session->config->lease_s * G_USEC_PER_SEC;
+  return leases->owed != 0 && etcd_now_us(io_of(leases)) > leases->owed_us + lease_us;
+}
+
+void etcd_read_leases_step(EtcdReadLeases *leases) {
+  g_mutex_lock(&leases->lock);
+  if (leases->session_id != leases->session->id) {
+    leases->session_id = leases->session->id;
+    leases->owed = 0;
+    etcd_drop(&leases->ack);
+    g_hash_table_remove_all(leases->leases);
+  }
+  if (leases->snapshots != leases->session->mirror->snapshots) {
+    leases->snapshots = leases->session->mirror->snapshots;
+    owe_for_all_locked(leases);
+  }
+  if (etcd_is_due(io_of(leases), &leases->sweep_us, SWEEP_US))
+    g_hash_table_foreach_remove(leases->leases, sweep_locked, leases);
+  g_mutex_unlock(&leases->lock);
+  acknowledge(leases);
+}

@@ -1,0 +1,92 @@
+/* visibility.c - see visibility.h. */
+#include "cluster/etcd/coherence/visibility.h"
+#include "cluster/etcd/coherence/read_leases.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "storage/broken.h"
+
+typedef struct {
+  gint64 revision, since_us;
+  GArray *events; /* NULL: V3, for all commits up to `revision` */
+  guint64 writer;
+  GBytes *note;
+} Hidden;
+
+static void hidden_free(gpointer data) {
+  Hidden *hidden = data;
+  g_clear_pointer(&hidden->events, g_array_unref);
+  g_bytes_unref(hidden->note);
+  g_free(hidden);
+}
+
+void etcd_visibility_clear(EtcdVisibility *visibility) {
+  g_queue_clear_full(&visibility->hidden, hidden_free);
+}
+
+void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdHead *head) {
+  const EtcdMirror *mirror = visibility->session->mirror;
+  if (events == NULL && BROKEN(etcd_missed_commits_visible))
+    return;
+  Hidden *hidden = g_new(Hidden, 1);
+  *hidden = (Hidden){.revision = mirror->head, .since_us = etcd_now_us(mirror->io)};
+  if (events != NULL) {
+    hidden->events = g_array_ref(events);
+    hidden->writer = head->commit.placement;
+    hidden->note = g_bytes_ref(head->note);
+  } else {
+    etcd_session_fence(visibility->session);
+  }
+  g_queue_push_tail(&visibility->hidden, hidden);
+}
+
+/* A session with a read lease in `table` that has not acknowledged the commit; 0: none. */
+static guint64 awaited_in(const EtcdVisibility *visibility, const Hidden *hidden,
+                          const char *table) {
+  const EtcdMirror *mirror = visibility->session->mirror;
+  ETCD_FOR_EACH (lease, mirror, table) {
+    const guint64 holder = etcd_session_of(lease->key);
+    if (lease->revision > hidden->revision || holder == hidden->writer ||
+        holder == visibility->session->id)
+      continue;
+    if (etcd_acknowledged_by(mirror, holder) < hidden->revision)
+      return holder;
+  }
+  return 0;
+}
+
+static guint64 awaited(const EtcdVisibility *visibility, const Hidden *hidden) {
+  if (hidden->events == NULL)
+    return awaited_in(visibility, hidden, ETCD_READ_LEASES);
+  guint64 holder = 0, directory;
+  for (guint i = 0; holder == 0 && i < hidden->events->len; i++)
+    if (etcd_event_directory(&g_array_index(hidden->events, EtcdRow, i), &directory))
+      holder = awaited_in(visibility, hidden, etcd_table(ETCD_READ_LEASES, directory).text);
+  return holder;
+}
+
+static const Hidden *oldest(const EtcdVisibility *visibility) {
+  return visibility->hidden.head != NULL ? visibility->hidden.head->data : NULL;
+}
+
+void etcd_visibility_step(EtcdVisibility *visibility) {
+  for (const Hidden *hidden; (hidden = oldest(visibility)) != NULL;) {
+    if (awaited(visibility, hidden) != 0) {
+      etcd_mirror_reach(visibility->session->mirror, G_MAXINT64);
+      return;
+    }
+    if (hidden->events != NULL)
+      etcd_tell_watcher(visibility->audience, hidden->events, hidden->note);
+    hidden_free(g_queue_pop_head(&visibility->hidden));
+  }
+}
+
+gboolean etcd_is_visible(const EtcdVisibility *visibility, gint64 revision) {
+  const Hidden *hidden = oldest(visibility);
+  return hidden == NULL || revision == 0 || (hidden->events != NULL && revision < hidden->revision);
+}
+
+guint64 etcd_visibility_awaited(const EtcdVisibility *visibility) {
+  const Hidden *hidden = oldest(visibility);
+  const gint64 now_us = etcd_now_us(visibility->session->mirror->io);
+  return hidden != NULL && now_us > hidden->since_us + G_USEC_PER_SEC ? awaited(visibility, hidden)
+                                                                      : 0;
+}

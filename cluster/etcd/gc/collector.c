@@ -1,0 +1,173 @@
+/* collector.c - see collector.h. */
+#include "cluster/etcd/gc/collector.h"
+#include "cluster/etcd/gc/disposal.h"
+#include "storage/broken.h"
+
+#define SECONDS(n) ((gint64)(n)*G_USEC_PER_SEC)
+#define ROUNDS_PER_DELAY 4
+#define DISPOSALS_AT_ONCE 8
+#define DELAY_BY_COMMAND_S 3 /* several times what a pin needs */
+#define TIGHT_HISTORY_S 2
+
+typedef struct {
+  gint64 revision, since_us;
+} Unused;
+
+static GHashTable *unused_new(void) {
+  return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+}
+
+static EtcdIo *io_of(const EtcdCollector *collector) {
+  return collector->commits->session->mirror->io;
+}
+
+static gint64 wall_ns(const EtcdCollector *collector) {
+  return io_of(collector)->env->wall_ns(io_of(collector)->env);
+}
+
+void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
+                         const QfsEngineConfig *config) {
+  *collector = (EtcdCollector){commits, config, .unused = unused_new()};
+  collector->unused_before = unused_new();
+  collector->disposals = g_ptr_array_new_with_free_func(etcd_disposal_free);
+}
+
+void etcd_collector_clear(EtcdCollector *collector) {
+  etcd_scan_end(&collector->scan);
+  g_hash_table_unref(collector->unused);
+  g_hash_table_unref(collector->unused_before);
+  g_ptr_array_unref(collector->disposals);
+  etcd_tombstones_clear(&collector->tombstones);
+  etcd_drop(&collector->compaction);
+}
+
+/* A full etcd gives no seats. */
+static gboolean is_on_duty(const EtcdCollector *collector) {
+  const EtcdSession *session = collector->commits->session;
+  const EtcdSlot *first = etcd_mirror_next(session->mirror, ETCD_SEATS, NULL);
+  return collector->command.is_running ||
+         (first != NULL ? etcd_session_of(first->key) == session->id : session->is_full);
+}
+
+/* ---- garbage ---- */
+
+static gint64 delay_us(const EtcdCollector *collector) {
+  const guint delay_s = collector->config->etcd.garbage_delay_s;
+  return SECONDS(collector->command.is_running ? MIN(delay_s, DELAY_BY_COMMAND_S) : delay_s);
+}
+
+static void consider(EtcdCollector *collector, const EtcdRow *row) {
+  if (etcd_garbage_is_used(collector->commits->session->mirror, row->key))
+    return;
+  const gint64 now_us = etcd_now_us(io_of(collector));
+  const Unused *before = g_hash_table_lookup(collector->unused_before, row->key);
+  const Unused unused = before != NULL && before->revision == row->revision
+                            ? *before
+                            : (Unused){row->revision, now_us};
+  g_hash_table_insert(collector->unused, g_strdup(row->key), g_memdup2(&unused, sizeof unused));
+  if (now_us >= unused.since_us + delay_us(collector) || BROKEN(etcd_garbage_at_once))
+    g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
+                                                            row->revision, &collector->pieces));
+}
+
+static void end_round(EtcdCollector *collector) {
+  g_hash_table_unref(collector->unused_before);
+  collector->unused_before = collector->unused;
+  collector->unused = unused_new();
+  collector->is_in_round = FALSE;
+  collector->round_us = etcd_now_us(io_of(collector)) + delay_us(collector) / ROUNDS_PER_DELAY;
+}
+
+static void begin_round(EtcdCollector *collector) {
+  collector->is_in_round = TRUE;
+  collector->command.rounds_left -= collector->command.rounds_left > 0;
+  etcd_scan_begin(&collector->scan, ETCD_GARBAGE, TRUE);
+}
+
+static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
+  if (!collector->is_in_round && !on_duty)
+    g_hash_table_remove_all(collector->unused_before); /* it may be in use meanwhile */
+  else if (!collector->is_in_round && etcd_now_us(io_of(collector)) >= collector->round_us)
+    begin_round(collector);
+  if (!collector->is_in_round)
+    return;
+  for (guint i = collector->disposals->len; i-- > 0;)
+    if (etcd_disposal_step(collector->disposals->pdata[i]))
+      g_ptr_array_remove_index_fast(collector->disposals, i);
+  const EtcdRow *row;
+  while (collector->disposals->len < DISPOSALS_AT_ONCE &&
+         (row = etcd_scan_next(&collector->scan, io_of(collector))) != NULL)
+    consider(collector, row);
+  if (collector->scan.table == NULL && collector->disposals->len == 0)
+    end_round(collector);
+}
+
+/* ---- history ---- */
+
+/* Compacts up to the revision that was the newest one a period ago. */
+static void compact(EtcdCollector *collector, gboolean is_tight) {
+  EtcdIo *io = io_of(collector);
+  const guint period_s = collector->config->etcd.compact_s;
+  const gboolean hurries = is_tight || collector->command.is_running;
+  if (collector->compaction != NULL && collector->compaction->is_done) {
+    collector->compactions += collector->compaction->reply.outcome == ETCD_OK;
+    etcd_drop(&collector->compaction);
+  }
+  const gint64 period_us = SECONDS(hurries ? MIN(period_s, TIGHT_HISTORY_S) : period_s);
+  if (period_s == 0 || collector->compaction != NULL ||
+      (collector->marked_revision != 0 && etcd_now_us(io) < collector->marked_us + period_us))
+    return;
+  if (collector->marked_revision != 0) {
+    collector->compaction = etcd_future_new(io);
+    io->env->compact(io->env, collector->marked_revision, etcd_future_done, collector->compaction);
+  }
+  collector->marked_revision = io->revision;
+  collector->marked_us = etcd_now_us(io);
+}
+
+/* ---- all of it ---- */
+
+void etcd_collector_command(EtcdCollector *collector) {
+  collector->command.is_running = TRUE;
+  collector->command.rounds_left = ROUNDS_PER_DELAY + 2; /* a pin takes one to go */
+  collector->command.pieces_before = collector->pieces;
+  collector->command.tombstones_before = collector->tombstones.removed;
+  collector->round_us = 0;
+  etcd_tombstones_begin(&collector->tombstones, G_MAXINT64);
+}
+
+static void end_command(EtcdCollector *collector) {
+  collector->command.is_running = FALSE;
+  collector->command.runs++;
+  collector->command.ended_ms = wall_ns(collector) / 1000000;
+  collector->command.pieces = collector->pieces - collector->command.pieces_before;
+  collector->command.tombstones =
+      collector->tombstones.removed - collector->command.tombstones_before;
+}
+
+void etcd_collector_step(EtcdCollector *collector, gboolean is_tight) {
+  const guint grace_s = collector->config->tombstone_grace_s;
+  const gboolean on_duty = is_on_duty(collector);
+  collect_garbage(collector, on_duty);
+  if (on_duty)
+    compact(collector, is_tight);
+  if (!etcd_tombstones_step(&collector->tombstones, collector->commits) || !on_duty)
+    return;
+  if (collector->command.is_running && collector->command.rounds_left == 0 &&
+      !collector->is_in_round)
+    end_command(collector);
+  if (etcd_is_due(io_of(collector), &collector->tombstones_us,
+                  SECONDS(CLAMP(grace_s / 4, 1, 3600))))
+    etcd_tombstones_begin(&collector->tombstones, wall_ns(collector) - SECONDS(grace_s) * 1000);
+}
+
+void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status) {
+  status->tombstone_gc_running = collector->command.is_running;
+  status->tombstone_gc_last_ms = collector->command.ended_ms;
+  status->tombstone_gc_last_removed = collector->command.tombstones;
+  status->chunk_gc_runs = collector->command.runs;
+  status->chunk_gc_last_removed = collector->command.pieces;
+  status->count.tombstones_collected = collector->tombstones.removed;
+  status->shared->pieces_collected = collector->pieces;
+  status->shared->compactions = collector->compactions;
+}

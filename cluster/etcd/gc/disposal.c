@@ -1,0 +1,265 @@
+/* disposal.c - see disposal.h. A failed request ends the disposal: the next round begins anew. */
+#include "cluster/etcd/gc/disposal.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/values/pieces.h"
+#include "cluster/etcd/values/pins.h"
+#include "storage/broken.h"
+
+#define REGIONS_AT_ONCE 16
+#define DELETES_AT_ONCE 4
+
+/* Goes on after `reply` (NULL: nothing was asked), when all `doomed` pieces are deleted. */
+typedef void (*Next)(EtcdDisposal *disposal, const EtcdReply *reply);
+
+struct EtcdDisposal {
+  EtcdCommits *commits;
+  EtcdIo *io;
+  EtcdKey key;
+  gint64 revision;
+  guint64 *pieces;
+  Next next; /* NULL: it is over */
+  EtcdFuture *future;
+  GPtrArray *doomed; /* names */
+  EtcdFuture *deletes[DELETES_AT_ONCE];
+
+  char *last;         /* the last region, or the last piece, that was listed */
+  GPtrArray *listed;  /* of a session: pieces that are still to be looked at */
+  gboolean in_bucket; /* of a session */
+};
+
+static void ask(EtcdDisposal *disposal, EtcdTxn *txn, Next next) {
+  disposal->future = etcd_send(disposal->io, txn);
+  disposal->next = next;
+}
+
+static void set_last(EtcdDisposal *disposal, const char *last) {
+  g_free(disposal->last);
+  disposal->last = g_strdup(last);
+}
+
+static void stop(EtcdDisposal *disposal, const EtcdReply *reply) {}
+
+static void remove_key(EtcdDisposal *disposal, const EtcdReply *reply) {
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, disposal->key.text, NULL, disposal->revision);
+  etcd_delete(txn->then, disposal->key.text, NULL);
+  ask(disposal, txn, stop);
+}
+
+/* ---- who uses it ---- */
+
+static EtcdKey pins_of(const char *key) {
+  return etcd_object_table(ETCD_PINS,
+                           g_str_has_prefix(key, ETCD_GARBAGE_ORPHANS)
+                               ? etcd_orphan_id(etcd_key_number(ETCD_GARBAGE_ORPHANS, key, 0))
+                               : etcd_key_object(ETCD_GARBAGE_OBJECTS, key));
+}
+
+static EtcdKey guard_of(const char *key) {
+  return etcd_key(ETCD_GUARDS, etcd_session_of(key));
+}
+
+gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key) {
+  if (g_str_has_prefix(key, ETCD_GARBAGE_SESSIONS))
+    return etcd_mirror_find(mirror, guard_of(key).text) != NULL;
+  return !g_str_has_prefix(key, ETCD_GARBAGE_PIECES) &&
+         etcd_mirror_next(mirror, pins_of(key).text, NULL) != NULL;
+}
+
+static EtcdTxn *if_unused(const EtcdDisposal *disposal) {
+  const char *key = disposal->key.text;
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, key, NULL, disposal->revision);
+  if (g_str_has_prefix(key, ETCD_GARBAGE_SESSIONS))
+    etcd_if_revision(txn, ETCD_REVISION_IS, guard_of(key).text, NULL, 0);
+  else if (!g_str_has_prefix(key, ETCD_GARBAGE_PIECES))
+    etcd_if_revision(txn, ETCD_REVISION_IS, pins_of(key).text, etcd_end_of(pins_of(key).text).text,
+                     0);
+  return txn;
+}
+
+/* ---- replaced pieces ---- */
+
+static void doom_replaced(EtcdDisposal *disposal, const EtcdReply *reply) {
+  etcd_piece_list_read(etcd_row(reply, 0, 0)->value,
+                       etcd_key_object(ETCD_GARBAGE_PIECES, disposal->key.text), disposal->doomed);
+  disposal->next = remove_key;
+}
+
+/* ---- an object ---- */
+
+static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply);
+
+static void doom_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
+  GByteArray *list = g_byte_array_new();
+  const EtcdRow *row;
+  for (guint i = 0; (row = etcd_row(reply, 0, i)) != NULL; i++) {
+    g_autofree EtcdRegion *region =
+        etcd_region_decode(etcd_key_number(ETCD_REGIONS, row->key, 2), row->value);
+    if (region != NULL)
+      etcd_piece_list_add(list, region, NULL);
+    set_last(disposal, row->key);
+  }
+  g_autoptr(GBytes) sealed = etcd_seal(list);
+  etcd_piece_list_read(sealed, etcd_key_object(ETCD_GARBAGE_OBJECTS, disposal->key.text),
+                       disposal->doomed);
+  disposal->next = etcd_row(reply, 0, 0) != NULL ? next_regions : remove_key;
+}
+
+/* Without its key in ETCD_OBJECTS nobody can take the object into use again. */
+static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
+  const QfsObjectId object = etcd_key_object(ETCD_GARBAGE_OBJECTS, disposal->key.text);
+  const EtcdKey table = etcd_object_table(ETCD_REGIONS, object);
+  const EtcdKey from = disposal->last != NULL ? etcd_after(disposal->last) : table;
+  EtcdTxn *txn = if_unused(disposal);
+  if (disposal->last == NULL)
+    etcd_delete(txn->then, etcd_object_key(ETCD_OBJECTS, object).text, NULL);
+  else
+    etcd_delete(txn->then, table.text, from.text);
+  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = REGIONS_AT_ONCE;
+  ask(disposal, txn, doom_regions);
+}
+
+/* ---- a file without a name ---- */
+
+static EtcdKey orphan_key(const EtcdDisposal *disposal, const char *table) {
+  g_autofree char *key =
+      g_strdup_printf(QFS_ORPHAN_DIR "/%" G_GUINT64_FORMAT,
+                      etcd_key_number(ETCD_GARBAGE_ORPHANS, disposal->key.text, 0));
+  return etcd_file_key(table, key);
+}
+
+/* The next round shows whether the commit was made. */
+static void remove_orphan(EtcdDisposal *disposal, const EtcdReply *reply) {
+  if (!etcd_session_may_write(disposal->commits->session))
+    return;
+  const EtcdKey entry = orphan_key(disposal, ETCD_ENTRIES);
+  const EtcdRow *row = etcd_row(reply, 0, 0);
+  g_autoptr(QfsRecord) file =
+      row != NULL ? etcd_record_decode("", row->value, NULL, 0, NULL) : NULL;
+  EtcdTxn *txn = if_unused(disposal);
+  etcd_if_revision(txn, ETCD_REVISION_IS, entry.text, NULL, row != NULL ? row->revision : 0);
+  etcd_delete(txn->then, disposal->key.text, NULL);
+  etcd_delete(txn->then, entry.text, NULL);
+  etcd_delete(txn->then, orphan_key(disposal, ETCD_TAILS).text, NULL);
+  if (file != NULL)
+    etcd_delete(txn->then, etcd_key(ETCD_PLACES, file->number).text, NULL);
+  if (file != NULL && !qfs_object_is_none(file->object))
+    etcd_put(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, file->object).text, qfs_bytes_none());
+  disposal->future = etcd_commit_detach(etcd_commit_send(disposal->commits, txn, NULL));
+  disposal->next = stop;
+}
+
+/* ---- a session that has ended ---- */
+
+static void next_pieces(EtcdDisposal *disposal, const EtcdReply *reply);
+
+static void doom_unnamed(EtcdDisposal *disposal, const EtcdReply *reply) {
+  for (guint i = 0; i < reply->ranges->len; i++) {
+    const EtcdRow *row = etcd_row(reply, i, 0);
+    g_autofree EtcdRegion *region = etcd_region_decode(0, row != NULL ? row->value : NULL);
+    const char *name = disposal->listed->pdata[i];
+    if (region != NULL && (!etcd_region_has_piece(region, name) || BROKEN(etcd_named_piece_swept)))
+      g_ptr_array_add(disposal->doomed, g_strdup(name));
+  }
+  g_ptr_array_remove_range(disposal->listed, 0, reply->ranges->len);
+  disposal->next = next_pieces;
+}
+
+static void take_listed(EtcdDisposal *disposal, const EtcdReply *reply) {
+  const char *name;
+  for (guint i = 0; (name = etcd_listed_piece(reply, i)) != NULL; i++) {
+    g_ptr_array_add(disposal->listed, g_strdup(name));
+    set_last(disposal, name);
+  }
+  disposal->next = disposal->listed->len > 0 ? next_pieces : remove_key;
+}
+
+static void next_pieces(EtcdDisposal *disposal, const EtcdReply *reply) {
+  if (disposal->listed->len == 0) {
+    disposal->future = etcd_pieces_list(disposal->io, etcd_session_of(disposal->key.text),
+                                        disposal->in_bucket, disposal->last);
+    disposal->next = take_listed;
+    return;
+  }
+  EtcdTxn *txn = etcd_txn_new();
+  for (guint i = 0; i < MIN(disposal->listed->len, ETCD_OPS_MAX); i++)
+    etcd_get(txn->then, etcd_piece_region_key(disposal->listed->pdata[i]).text, NULL);
+  ask(disposal, txn, doom_unnamed);
+}
+
+static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
+  disposal->in_bucket = etcd_counter_read(etcd_row(reply, 0, 0)->value) != 0;
+  disposal->next = BROKEN(etcd_session_not_swept) ? remove_key : next_pieces;
+}
+
+/* ---- steps ---- */
+
+static void read_first(EtcdDisposal *disposal, const char *key, Next next) {
+  EtcdTxn *txn = if_unused(disposal);
+  etcd_get(txn->then, key, NULL);
+  ask(disposal, txn, next);
+}
+
+EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
+                                guint64 *pieces) {
+  EtcdDisposal *disposal = g_new(EtcdDisposal, 1);
+  *disposal = (EtcdDisposal){commits, commits->session->mirror->io, etcd_join(key, ""), revision,
+                             .pieces = pieces};
+  disposal->doomed = g_ptr_array_new_with_free_func(g_free);
+  disposal->listed = g_ptr_array_new_with_free_func(g_free);
+  if (g_str_has_prefix(key, ETCD_GARBAGE_OBJECTS))
+    next_regions(disposal, NULL);
+  else if (g_str_has_prefix(key, ETCD_GARBAGE_PIECES))
+    read_first(disposal, key, doom_replaced);
+  else if (g_str_has_prefix(key, ETCD_GARBAGE_ORPHANS))
+    read_first(disposal, orphan_key(disposal, ETCD_ENTRIES).text, remove_orphan);
+  else if (g_str_has_prefix(key, ETCD_GARBAGE_SESSIONS))
+    read_first(disposal, key, sweep_session);
+  return disposal;
+}
+
+void etcd_disposal_free(gpointer data) {
+  EtcdDisposal *disposal = data;
+  etcd_drop(&disposal->future);
+  for (guint i = 0; i < DELETES_AT_ONCE; i++)
+    etcd_drop(&disposal->deletes[i]);
+  g_ptr_array_unref(disposal->doomed);
+  g_ptr_array_unref(disposal->listed);
+  g_free(disposal->last);
+  g_free(disposal);
+}
+
+/* TRUE: none is left. */
+static gboolean delete_doomed(EtcdDisposal *disposal) {
+  gboolean are_gone = TRUE;
+  for (guint i = 0; i < DELETES_AT_ONCE; i++) {
+    EtcdFuture **delete = &disposal->deletes[i];
+    if (*delete != NULL && (*delete)->is_done && (*delete)->reply.outcome != ETCD_OK) {
+      disposal->next = NULL;
+    } else if (*delete != NULL && (*delete)->is_done) {
+      ++*disposal->pieces;
+      etcd_drop(delete);
+    }
+    if (*delete == NULL && disposal->doomed->len > 0) {
+      g_autofree char *name = g_ptr_array_steal_index_fast(disposal->doomed, 0);
+      *delete = etcd_piece_delete(disposal->io, name);
+    }
+    are_gone = are_gone && *delete == NULL;
+  }
+  return are_gone;
+}
+
+gboolean etcd_disposal_step(EtcdDisposal *disposal) {
+  while (disposal->next != NULL && delete_doomed(disposal) &&
+         (disposal->future == NULL || disposal->future->is_done)) {
+    EtcdFuture *future = g_steal_pointer(&disposal->future);
+    const EtcdReply *reply = future != NULL ? &future->reply : NULL;
+    const Next next = disposal->next;
+    disposal->next = NULL;
+    if (reply == NULL || (reply->outcome == ETCD_OK && (reply->succeeded || reply->names != NULL)))
+      next(disposal, reply);
+    etcd_drop(&future);
+  }
+  return disposal->next == NULL;
+}

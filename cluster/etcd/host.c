@@ -1,0 +1,210 @@
+/* host.c - see host.h: makes the parts of a host, and steps them in their order. */
+#include "cluster/etcd/requests/call.h"
+
+#include <string.h>
+
+/* A host that took no step for so long was stopped or asleep. That time counts for no deadline. */
+#define ASLEEP_US G_USEC_PER_SEC
+/* Another host's clock is followed up to the year 2074, so that one broken clock cannot use up all
+ * timestamps. */
+#define CLOCK_FOLLOWED_MAX (G_GUINT64_CONSTANT(3) << 62)
+
+/* ---- steps ---- */
+
+static void look_at_clock(EtcdHost *host) {
+  const gint64 now_us = etcd_now_us(&host->io), slept_us = now_us - host->stepped_us;
+  host->stepped_us = now_us;
+  if (slept_us < ASLEEP_US)
+    return;
+  host->awake_since_us = now_us;
+  for (GList *link = host->calls.head; link != NULL; link = link->next)
+    ((EtcdCall *)link->data)->deadline_us += slept_us;
+}
+
+static void step_parts(EtcdHost *host) {
+  etcd_session_step(&host->session, !etcd_read_leases_are_overdue(&host->read_leases));
+  etcd_read_leases_step(&host->read_leases);
+  etcd_visibility_step(&host->visibility);
+  etcd_locks_step(&host->locks);
+  etcd_numbers_step(&host->numbers);
+  etcd_pins_step(&host->pins);
+  etcd_collector_step(&host->collector, host->is_tight);
+}
+
+static void step(gpointer data) {
+  EtcdHost *host = data;
+  if (host->is_closed)
+    return;
+  look_at_clock(host);
+  etcd_mirror_step(&host->mirror);
+  if (host->mirror.applied != 0)
+    step_parts(host);
+  for (GList *link = host->calls.head, *next; link != NULL; link = next) {
+    next = link->next;
+    etcd_call_step(link->data);
+  }
+}
+
+void etcd_host_tick(EtcdHost *host, gboolean is_tight) {
+  host->is_tight = is_tight;
+  step(host);
+}
+
+/* `events` NULL: the mirror has missed commits. Returns whether this session made the commit. */
+static gboolean follow_commit(EtcdHost *host, GArray *events) {
+  const EtcdHead head = etcd_head_read(&host->mirror);
+  const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
+  if (head.clock < CLOCK_FOLLOWED_MAX)
+    host->session.clock.last = MAX(host->session.clock.last, head.clock);
+  if (own == NULL || !(own->is_reported || BROKEN(etcd_late_commit_not_told)))
+    etcd_tell_listener(&host->audience, events, head.note);
+  etcd_locks_follow(&host->locks, events);
+  etcd_visibility_add(&host->visibility, events, &head);
+  g_bytes_unref(head.note);
+  return head.commit.placement == host->session.id;
+}
+
+static void follow(GArray *events, gpointer data) {
+  EtcdHost *host = data;
+  if (host->is_closed)
+    return;
+  etcd_session_follow(&host->session);
+  const gboolean is_commit = events == NULL || host->mirror.head == host->mirror.applied;
+  const gboolean is_own = is_commit && follow_commit(host, events);
+  if (events != NULL)
+    etcd_read_leases_follow(&host->read_leases, events, is_own);
+}
+
+/* ---- requests ---- */
+
+/* SYNC: etcd and the object store have synced all that they acknowledged. */
+static void step_at_once(EtcdCall *call) {
+  const QfsRequest *request = call->request;
+  if (request->type == QFS_REQUEST_GC)
+    etcd_collector_command(&call->host->collector);
+  if (request->type == QFS_REQUEST_REMOVE) { /* the collector removes it when no host keeps it */
+    const guint64 number = g_ascii_strtoull(strrchr(request->key, '/') + 1, NULL, 10);
+    etcd_pins_set(&call->host->pins, etcd_orphan_id(number), FALSE);
+  }
+  const gboolean applies = request->type != QFS_REQUEST_NODE && request->type != QFS_REQUEST_SCRUB;
+  etcd_call_answer(call, applies ? QFS_OK : QFS_INVALID);
+}
+
+static const EtcdCallKind *kind_of(const QfsRequest *request) {
+  static const EtcdCallKind at_once = {sizeof(EtcdCall), step_at_once, NULL};
+  switch (request->type) {
+  case QFS_REQUEST_GET:
+    return &etcd_call_get;
+  case QFS_REQUEST_CONFIRM:
+    return &etcd_call_confirm;
+  case QFS_REQUEST_READ:
+    return &etcd_call_read;
+  case QFS_REQUEST_SEEK:
+    return &etcd_call_seek;
+  case QFS_REQUEST_LIST:
+    return &etcd_call_list;
+  case QFS_REQUEST_LOCK:
+    return request->lock.mode == QFS_LOCK_NONE ? &etcd_call_unlock : &etcd_call_lock;
+  case QFS_REQUEST_WRITE:
+    return request->flags & QFS_WRITE_STAGE ? &etcd_call_stage : &etcd_call_change;
+  case QFS_REQUEST_REMOVE:
+    return qfs_key_is_in(request->key, QFS_ORPHAN_DIR) ? &at_once : &etcd_call_change;
+  case QFS_REQUEST_CREATE:
+  case QFS_REQUEST_SETATTR:
+  case QFS_REQUEST_RENAME:
+  case QFS_REQUEST_LINK:
+  case QFS_REQUEST_KEEP:
+    return &etcd_call_change;
+  case QFS_REQUEST_SYNC:
+  case QFS_REQUEST_GC:
+  case QFS_REQUEST_NODE:
+  case QFS_REQUEST_SCRUB:
+    break;
+  }
+  return &at_once;
+}
+
+void etcd_host_submit(EtcdHost *host, QfsRequest *request) {
+  look_at_clock(host);
+  EtcdCall *call = etcd_call_new(host, kind_of(request), request);
+  if (host->is_closed)
+    etcd_call_cut_off(call);
+  else
+    etcd_call_step(call);
+}
+
+void etcd_host_discard(EtcdHost *host, QfsObjectId object) {
+  etcd_staged_forget(host, object);
+}
+
+void etcd_host_pin(EtcdHost *host, QfsObjectId object) {
+  etcd_pins_count(&host->pins, object, 1);
+}
+
+void etcd_host_unpin(EtcdHost *host, QfsObjectId object) {
+  etcd_pins_count(&host->pins, object, -1);
+}
+
+guint64 etcd_host_number(EtcdHost *host) {
+  return etcd_numbers_take(&host->numbers);
+}
+
+gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us) {
+  return etcd_read_leases_current_us(&host->read_leases, key, since_us);
+}
+
+gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number) {
+  return etcd_locks_is_lost(&host->locks, number);
+}
+
+/* ---- life ---- */
+
+EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignFunc listener,
+                        QfsChangeFunc watcher, gpointer user_data) {
+  EtcdHost *host = g_new0(EtcdHost, 1);
+  host->config = config;
+  host->io = (EtcdIo){.env = env, .wake = step, .user_data = host};
+  host->audience = (EtcdAudience){listener, watcher, user_data};
+  host->visibility = (EtcdVisibility){&host->session, &host->audience, G_QUEUE_INIT};
+  host->lines =
+      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_queue_free);
+  host->staged =
+      g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_record_unref);
+  etcd_mirror_init(&host->mirror, &host->io, follow);
+  etcd_session_init(&host->session, &host->mirror, &config->etcd);
+  etcd_commits_init(&host->commits, &host->session);
+  etcd_numbers_init(&host->numbers, &host->io);
+  etcd_read_leases_init(&host->read_leases, &host->session);
+  etcd_locks_init(&host->locks, &host->commits);
+  etcd_cache_init(&host->chunks, env->cache_bytes);
+  etcd_pins_init(&host->pins, &host->session);
+  etcd_collector_init(&host->collector, &host->commits, config);
+  return host;
+}
+
+gboolean etcd_host_is_ready(EtcdHost *host) {
+  return host->session.id != 0 || host->session.is_full;
+}
+
+void etcd_host_close(EtcdHost *host) {
+  host->is_closed = TRUE;
+  etcd_session_close(&host->session);
+  while (host->calls.head != NULL)
+    etcd_call_cut_off(host->calls.head->data);
+}
+
+void etcd_host_free(EtcdHost *host) {
+  etcd_collector_clear(&host->collector);
+  etcd_pins_clear(&host->pins);
+  etcd_cache_clear(&host->chunks);
+  etcd_locks_clear(&host->locks);
+  etcd_read_leases_clear(&host->read_leases);
+  etcd_visibility_clear(&host->visibility);
+  etcd_numbers_clear(&host->numbers);
+  etcd_commits_clear(&host->commits);
+  etcd_mirror_clear(&host->mirror);
+  g_hash_table_unref(host->staged);
+  g_hash_table_unref(host->lines);
+  g_free(host->io.last_fault);
+  g_free(host);
+}

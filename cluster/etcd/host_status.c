@@ -1,0 +1,56 @@
+/* host_status.c - what a host tells of itself and of the others. */
+#include "cluster/etcd/requests/call.h"
+
+/* Adds the keys of `table` to the counter at `offset` in the status of their sessions. */
+static void count_keys(const EtcdMirror *mirror, const char *table, const GArray *sessions,
+                       GArray *hosts, glong offset) {
+  ETCD_FOR_EACH (slot, mirror, table) {
+    const guint64 session = etcd_session_of(slot->key);
+    for (guint i = 0; i < sessions->len; i++)
+      if (g_array_index(sessions, guint64, i) == session)
+        G_STRUCT_MEMBER(guint, &g_array_index(hosts, QfsHostStatus, i), offset)++;
+  }
+}
+
+static void list_hosts(const EtcdHost *host, GArray *hosts) {
+  g_autoptr(GArray) sessions = g_array_new(FALSE, FALSE, sizeof(guint64));
+  const guint64 awaited = etcd_visibility_awaited(&host->visibility);
+  ETCD_FOR_EACH (seat, &host->mirror, ETCD_SEATS) {
+    const guint64 session = etcd_session_of(seat->key);
+    gsize len;
+    const char *name = g_bytes_get_data(seat->value, &len);
+    const QfsHostStatus other = {.name = g_strndup(len > 0 ? name : "", len),
+                                 .is_this = session == host->session.id,
+                                 .is_awaited = session == awaited};
+    g_array_append_val(hosts, other);
+    g_array_append_val(sessions, session);
+  }
+  count_keys(&host->mirror, ETCD_READ_LEASES, sessions, hosts,
+             G_STRUCT_OFFSET(QfsHostStatus, read_leases));
+  count_keys(&host->mirror, ETCD_LOCKS, sessions, hosts,
+             G_STRUCT_OFFSET(QfsHostStatus, locked_files));
+}
+
+/* The mirror is confirmed before each renewal, so several times in a lease. */
+static gboolean is_in_touch(const EtcdHost *host) {
+  const gint64 confirmed_us = host->mirror.confirmed_us;
+  const gint64 patience_ms = (gint64)host->config->etcd.lease_s * 500 + host->config->timeout_ms;
+  const gint64 heard_us = MAX(confirmed_us, host->awake_since_us);
+  return host->session.is_full || host->stepped_us < host->session.valid_until_us ||
+         host->stepped_us < heard_us + patience_ms * 1000;
+}
+
+void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
+  QfsSharedStatus *shared = status->shared;
+  const gint64 left_us = host->session.valid_until_us - etcd_now_us(&host->io);
+  status->quorum = is_in_touch(host);
+  status->count = host->count;
+  shared->revision = (guint64)MAX(host->io.revision, host->mirror.applied);
+  shared->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;
+  shared->lost_locks = etcd_locks_count_lost(&host->locks);
+  shared->last_fault = g_strdup(host->io.last_fault);
+  shared->conflicts = host->conflicts;
+  shared->sessions = host->session.count;
+  list_hosts(host, shared->hosts);
+  etcd_collector_status(&host->collector, status);
+}

@@ -1,0 +1,65 @@
+/* cache.c - see cache.h. */
+#include "cluster/etcd/log/cache.h"
+
+#include <string.h>
+
+#define BYTES_DEFAULT (64 << 20)
+#define SLOT_OVERHEAD 160 /* the slot, its GBytes, its place in the table */
+
+EtcdSlot *etcd_slot_new(const char *key, GBytes *value, gint64 revision) {
+  EtcdSlot *slot = g_malloc0(sizeof *slot + strlen(key) + 1);
+  slot->value = value != NULL ? g_bytes_ref(value) : NULL;
+  slot->revision = revision;
+  slot->link.data = slot;
+  strcpy(slot->key, key);
+  return slot;
+}
+
+void etcd_slot_free(gpointer slot) {
+  g_bytes_unref(((EtcdSlot *)slot)->value);
+  g_free(slot);
+}
+
+void etcd_cache_init(EtcdCache *cache, gsize bytes_max) {
+  *cache = (EtcdCache){.bytes_max = bytes_max != 0 ? bytes_max : BYTES_DEFAULT};
+  cache->slots = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, etcd_slot_free);
+}
+
+void etcd_cache_clear(EtcdCache *cache) {
+  g_hash_table_unref(cache->slots);
+}
+
+const EtcdSlot *etcd_cache_get(EtcdCache *cache, const char *key) {
+  EtcdSlot *slot = g_hash_table_lookup(cache->slots, key);
+  if (slot != NULL) {
+    g_queue_unlink(&cache->by_use, &slot->link);
+    g_queue_push_tail_link(&cache->by_use, &slot->link);
+  }
+  return slot;
+}
+
+static gsize bytes_of(const EtcdSlot *slot) {
+  return SLOT_OVERHEAD + strlen(slot->key) +
+         (slot->value != NULL ? g_bytes_get_size(slot->value) : 0);
+}
+
+static void remove_slot(EtcdCache *cache, EtcdSlot *slot) {
+  cache->bytes -= bytes_of(slot);
+  g_queue_unlink(&cache->by_use, &slot->link);
+  g_hash_table_remove(cache->slots, slot->key);
+}
+
+void etcd_cache_put(EtcdCache *cache, const char *key, GBytes *value, gint64 revision) {
+  EtcdSlot *slot = etcd_slot_new(key, value, revision);
+  EtcdSlot *former = g_hash_table_lookup(cache->slots, key);
+  if (former != NULL)
+    remove_slot(cache, former);
+  g_hash_table_insert(cache->slots, slot->key, slot);
+  g_queue_push_tail_link(&cache->by_use, &slot->link);
+  cache->bytes += bytes_of(slot);
+  while (cache->bytes > cache->bytes_max) {
+    EtcdSlot *oldest = g_queue_peek_head(&cache->by_use);
+    cache->forgotten = MAX(cache->forgotten, oldest->revision);
+    remove_slot(cache, oldest);
+  }
+}

@@ -1,0 +1,120 @@
+/* commit.c - see commit.h. */
+#include "cluster/etcd/log/commit.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "storage/broken.h"
+
+static GBytes *head_encode(const EtcdHead *head) {
+  GByteArray *out = g_byte_array_new();
+  etcd_write_number(out, head->commit.placement);
+  etcd_write_number(out, head->commit.unique);
+  etcd_write_number(out, head->clock);
+  etcd_write_bytes(out, head->note);
+  return etcd_seal(out);
+}
+
+EtcdHead etcd_head_read(const EtcdMirror *mirror) {
+  const EtcdSlot *slot = etcd_mirror_find(mirror, ETCD_HEAD);
+  EtcdReader in = slot != NULL ? etcd_reader(slot->value) : (EtcdReader){0};
+  EtcdHead head;
+  head.commit.placement = etcd_read_number(&in);
+  head.commit.unique = etcd_read_number(&in);
+  head.clock = etcd_read_number(&in);
+  head.note = etcd_read_bytes(&in);
+  return head;
+}
+
+void etcd_commits_init(EtcdCommits *commits, EtcdSession *session) {
+  *commits = (EtcdCommits){session, g_hash_table_new(g_int64_hash, g_int64_equal)};
+}
+
+void etcd_commits_clear(EtcdCommits *commits) {
+  g_hash_table_unref(commits->by_serial);
+}
+
+EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArray *events) {
+  EtcdCommit *commit = g_hash_table_lookup(commits->by_serial, &head->commit.unique);
+  if (commit == NULL || !qfs_object_equal(commit->name, head->commit))
+    return NULL;
+  commit->revision = commits->session->mirror->applied;
+  commit->events = g_array_ref(events);
+  return commit;
+}
+
+EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
+  EtcdSession *session = commits->session;
+  EtcdCommit *commit = g_new(EtcdCommit, 1);
+  *commit = (EtcdCommit){.commits = commits->by_serial,
+                         .session = session,
+                         .name = etcd_session_unique(session),
+                         .epoch = session->epoch,
+                         .gaps = session->mirror->gaps};
+  const EtcdHead head = {commit->name, session->clock.last, note != NULL ? note : qfs_bytes_none()};
+  etcd_session_guard(session, txn);
+  etcd_put(txn->then, ETCD_HEAD, head_encode(&head));
+  etcd_get_head(txn->otherwise);
+  g_bytes_unref(head.note);
+  g_hash_table_insert(commits->by_serial, &commit->name.unique, commit);
+  commit->future = etcd_send(session->mirror->io, txn);
+  return commit;
+}
+
+void etcd_commit_free(EtcdCommit *commit) {
+  g_hash_table_remove(commit->commits, &commit->name.unique);
+  g_clear_pointer(&commit->events, g_array_unref);
+  etcd_drop(&commit->future);
+  g_free(commit);
+}
+
+EtcdFuture *etcd_commit_detach(EtcdCommit *commit) {
+  EtcdFuture *future = g_steal_pointer(&commit->future);
+  etcd_commit_free(commit);
+  return future;
+}
+
+gboolean etcd_commit_has_failed(const EtcdCommit *commit) {
+  const EtcdReply *reply = &commit->future->reply;
+  return commit->future->is_done && !reply->succeeded && reply->outcome != ETCD_UNKNOWN &&
+         reply->outcome != ETCD_NO_SPACE;
+}
+
+static gboolean is_fenced(const EtcdCommit *commit) {
+  return commit->session->id != commit->name.placement || commit->session->epoch != commit->epoch;
+}
+
+/* The mirror has not shown the commit. That proves nothing if it has missed some. */
+static QfsStatus unless_missed(const EtcdCommit *commit, QfsStatus status) {
+  const gboolean has_missed = commit->gaps != commit->session->mirror->gaps;
+  return has_missed && !BROKEN(etcd_repeated_after_gap) ? QFS_UNKNOWN : status;
+}
+
+gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out) {
+  EtcdMirror *mirror = commit->session->mirror;
+  const EtcdReply *reply = &commit->future->reply;
+  if (reply->succeeded && etcd_mirror_reach(mirror, reply->revision))
+    commit->revision = reply->revision;
+  *out = QFS_OK;
+  if (commit->revision != 0 || reply->succeeded)
+    return commit->revision != 0;
+  *out = QFS_STALE;
+  if (!commit->future->is_done)
+    return is_fenced(commit) && unless_missed(commit, QFS_STALE) == QFS_STALE;
+  switch (reply->outcome) {
+  case ETCD_OK:
+    commit->conflicted = TRUE;
+    return etcd_mirror_await(mirror, &commit->future) != NULL;
+  case ETCD_UNKNOWN:
+    *out = unless_missed(commit, QFS_STALE);
+    if (is_fenced(commit) || BROKEN(etcd_repeated_without_fence))
+      return TRUE;
+    etcd_session_fence(commit->session);
+    return FALSE;
+  case ETCD_NO_SPACE:
+    *out = unless_missed(commit, QFS_NO_SPACE);
+    return BROKEN(etcd_no_space_believed) || etcd_mirror_confirm(mirror, commit->future->done_us);
+  case ETCD_TOO_BIG:
+    *out = QFS_TOO_BIG;
+    return TRUE;
+  default:
+    return etcd_may_repeat(commit->future);
+  }
+}

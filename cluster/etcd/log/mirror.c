@@ -1,0 +1,182 @@
+/* mirror.c - see mirror.h. */
+#include "cluster/etcd/log/mirror.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+/* A watch that brings nothing for so long, although something is expected, has stalled. */
+#define STALL_US (2 * G_USEC_PER_SEC)
+
+static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
+  return strcmp(a, b);
+}
+
+void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied) {
+  *mirror = (EtcdMirror){.io = io, .on_applied = on_applied, .needs_snapshot = TRUE};
+  mirror->hosts = g_tree_new_full(compare_keys, NULL, NULL, etcd_slot_free);
+  etcd_cache_init(&mirror->cache, io->env->cache_bytes);
+}
+
+void etcd_mirror_clear(EtcdMirror *mirror) {
+  etcd_drop(&mirror->snapshot);
+  etcd_drop(&mirror->confirmation);
+  g_tree_unref(mirror->hosts);
+  etcd_cache_clear(&mirror->cache);
+}
+
+/* ---- what it knows ---- */
+
+const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key) {
+  return etcd_cache_get(&mirror->cache, key);
+}
+
+const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key) {
+  return g_tree_lookup(mirror->hosts, key);
+}
+
+const EtcdSlot *etcd_mirror_next(const EtcdMirror *mirror, const char *table,
+                                 const EtcdSlot *slot) {
+  GTreeNode *node = g_tree_upper_bound(mirror->hosts, slot != NULL ? slot->key : table);
+  slot = node != NULL ? g_tree_node_value(node) : NULL;
+  return slot != NULL && g_str_has_prefix(slot->key, table) ? slot : NULL;
+}
+
+const EtcdRow *etcd_event_of(const GArray *events, const char *key) {
+  for (guint i = 0; i < events->len; i++)
+    if (strcmp(g_array_index(events, EtcdRow, i).key, key) == 0)
+      return &g_array_index(events, EtcdRow, i);
+  return NULL;
+}
+
+/* ---- following ---- */
+
+static void apply(EtcdMirror *mirror, const EtcdRow *row) {
+  if (!g_str_has_prefix(row->key, ETCD_HOSTS)) {
+    etcd_cache_put(&mirror->cache, row->key, row->value, row->revision);
+  } else if (row->value == NULL) {
+    g_tree_remove(mirror->hosts, row->key);
+  } else {
+    EtcdSlot *slot = etcd_slot_new(row->key, row->value, row->revision);
+    slot->seen_us = etcd_now_us(mirror->io);
+    g_tree_replace(mirror->hosts, slot->key, slot);
+    if (strcmp(row->key, ETCD_HEAD) == 0)
+      mirror->head = row->revision;
+  }
+}
+
+static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) {
+  EtcdMirror *mirror = data;
+  if (outcome != ETCD_OK) {
+    mirror->needs_snapshot = outcome == ETCD_COMPACTED;
+    mirror->watch_anew_us = 0;
+    return;
+  }
+  const gint64 revision = g_array_index(events, EtcdRow, 0).revision;
+  if (revision <= mirror->applied)
+    return;
+  for (guint i = 0; i < events->len; i++)
+    apply(mirror, &g_array_index(events, EtcdRow, i));
+  mirror->applied = revision;
+  mirror->watch_anew_us = G_MAXINT64;
+  mirror->on_applied((GArray *)events, mirror->io->user_data);
+  mirror->io->wake(mirror->io->user_data);
+}
+
+static void take_snapshot(EtcdMirror *mirror) {
+  if (mirror->snapshot == NULL) {
+    EtcdTxn *txn = etcd_txn_new();
+    etcd_get(txn->then, ETCD_HOSTS, etcd_end_of(ETCD_HOSTS).text);
+    mirror->snapshot = etcd_send(mirror->io, txn);
+  }
+  const EtcdReply *reply = etcd_await_ok(&mirror->snapshot);
+  if (reply == NULL)
+    return;
+  const gint64 former_head = mirror->applied != 0 ? mirror->head : -1;
+  g_tree_remove_all(mirror->hosts);
+  const EtcdRow *row;
+  for (guint i = 0; (row = etcd_row(reply, 0, i)) != NULL; i++)
+    apply(mirror, row);
+  mirror->applied = reply->revision;
+  mirror->needs_snapshot = FALSE;
+  mirror->snapshots++;
+  etcd_drop(&mirror->snapshot);
+  if (mirror->head == former_head)
+    return;
+  if (!BROKEN(etcd_cache_kept_over_gap)) {
+    etcd_cache_clear(&mirror->cache);
+    etcd_cache_init(&mirror->cache, mirror->io->env->cache_bytes);
+  }
+  mirror->cache.forgotten = mirror->head;
+  mirror->gaps++;
+  mirror->on_applied(NULL, mirror->io->user_data);
+}
+
+void etcd_mirror_step(EtcdMirror *mirror) {
+  EtcdEnv *env = mirror->io->env;
+  const gboolean is_fresh = mirror->needs_snapshot;
+  if (mirror->needs_snapshot)
+    take_snapshot(mirror);
+  if (!mirror->needs_snapshot && etcd_now_us(mirror->io) >= mirror->watch_anew_us) {
+    mirror->watch_anew_us = G_MAXINT64;
+    /* One revision early: a watch that begins at that of a compaction misses its deletions, and
+     * etcd before 3.5.16 does not say so. A snapshot has just shown that there is none. */
+    const gint64 from = mirror->applied + is_fresh;
+    env->watch(env, ETCD_WATCHED, etcd_end_of(ETCD_WATCHED).text, from, on_events, mirror);
+  }
+  if (etcd_mirror_await(mirror, &mirror->confirmation) != NULL)
+    etcd_drop(&mirror->confirmation);
+}
+
+gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
+  if (mirror->applied != 0 && mirror->applied >= revision)
+    return TRUE;
+  if (mirror->watch_anew_us == G_MAXINT64 && !BROKEN(etcd_stalled_watch_kept))
+    mirror->watch_anew_us = etcd_now_us(mirror->io) + STALL_US;
+  return FALSE;
+}
+
+/* ---- asking ---- */
+
+void etcd_get_head(GArray *ops) {
+  etcd_get(ops, ETCD_HEAD, NULL)->keys_only = TRUE;
+}
+
+gint64 etcd_head_of(const EtcdReply *reply) {
+  const EtcdRow *head = etcd_row(reply, reply->ranges->len - 1, 0);
+  return head != NULL ? head->revision : 0;
+}
+
+EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn) {
+  etcd_get_head(txn->then);
+  return etcd_send(mirror->io, txn);
+}
+
+const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future) {
+  const EtcdReply *reply = etcd_await_ok(future);
+  if (reply == NULL ||
+      !etcd_mirror_reach(mirror, BROKEN(etcd_watch_not_awaited) ? 0 : etcd_head_of(reply)))
+    return NULL;
+  const gint64 at_us = BROKEN(etcd_confirmed_at_reply) ? (*future)->done_us : (*future)->sent_us;
+  if (at_us > mirror->confirmed_us)
+    mirror->confirmed_us = at_us;
+  return reply;
+}
+
+gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us) {
+  if (mirror->confirmed_us >= MAX(since_us, 1))
+    return TRUE;
+  if (mirror->confirmation == NULL)
+    mirror->confirmation = etcd_mirror_ask(mirror, etcd_txn_new());
+  return FALSE;
+}
+
+/* The cache has each key that changed since the reply, unless it has forgotten one that new. */
+void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
+                       const EtcdRow *row) {
+  const gint64 head = etcd_head_of(reply);
+  if (mirror->cache.forgotten > head && !BROKEN(etcd_forgotten_key_learnt))
+    return;
+  if (etcd_cache_get(&mirror->cache, key) == NULL || BROKEN(etcd_old_reply_learnt))
+    etcd_cache_put(&mirror->cache, key, row != NULL ? row->value : NULL,
+                   row != NULL ? row->revision : head);
+}

@@ -1,0 +1,47 @@
+/* numbers.c - see numbers.h. etcd counts the puts of a key, so hosts never conflict here. */
+#include "cluster/etcd/log/numbers.h"
+#include "cluster/etcd/protocol/schema.h"
+
+#define BLOCK 1024
+
+void etcd_numbers_init(EtcdNumbers *numbers, EtcdIo *io) {
+  *numbers = (EtcdNumbers){.io = io};
+  g_mutex_init(&numbers->lock);
+}
+
+void etcd_numbers_clear(EtcdNumbers *numbers) {
+  etcd_drop(&numbers->future);
+  g_mutex_clear(&numbers->lock);
+}
+
+void etcd_numbers_step(EtcdNumbers *numbers) {
+  g_mutex_lock(&numbers->lock);
+  const gboolean is_short = numbers->spare == 0 && numbers->end - numbers->next < BLOCK / 2;
+  g_mutex_unlock(&numbers->lock);
+  if (!is_short)
+    return;
+  if (numbers->future == NULL) {
+    EtcdTxn *txn = etcd_txn_new();
+    etcd_put(txn->then, ETCD_NUMBERS, qfs_bytes_none());
+    etcd_get(txn->then, ETCD_NUMBERS, NULL);
+    numbers->future = etcd_send(numbers->io, txn);
+  }
+  numbers->is_full = numbers->future->reply.outcome == ETCD_NO_SPACE;
+  const EtcdReply *reply = etcd_await_ok(&numbers->future);
+  if (reply == NULL)
+    return;
+  g_mutex_lock(&numbers->lock);
+  numbers->spare = QFS_ROOT_NUMBER + 1 + (guint64)(etcd_row(reply, 0, 0)->version - 1) * BLOCK;
+  g_mutex_unlock(&numbers->lock);
+  etcd_drop(&numbers->future);
+}
+
+guint64 etcd_numbers_take(EtcdNumbers *numbers) {
+  g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&numbers->lock);
+  if (numbers->next == numbers->end && numbers->spare != 0) {
+    numbers->next = numbers->spare;
+    numbers->end = numbers->spare + BLOCK;
+    numbers->spare = 0;
+  }
+  return numbers->next < numbers->end ? numbers->next++ : 0;
+}

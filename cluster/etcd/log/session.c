@@ -1,0 +1,201 @@
+/* session.c - see session.h. */
+#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+#define SEATS (1u << QFS_CLOCK_ID_BITS)
+#define RENEWALS_PER_LEASE 5
+/* The host trusts so much of its lease, since its clock may be slower than etcd's. */
+#define TRUSTED_PERCENT 90
+
+void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdConfig *config) {
+  *session = (EtcdSession){.mirror = mirror, .config = config};
+  qfs_clock_init(&session->clock, 0, 0, G_MAXUINT64);
+}
+
+/* ---- keys ---- */
+
+EtcdKey etcd_session_key(const EtcdSession *session, const char *table) {
+  return etcd_key(table, (guint64)session->lease);
+}
+
+void etcd_session_put(const EtcdSession *session, GArray *ops, const char *table, GBytes *value) {
+  g_assert(session->lease != 0);
+  etcd_put(ops, etcd_session_key(session, table).text, value)->lease = session->lease;
+}
+
+guint64 etcd_session_of(const char *key) {
+  return etcd_key_number("/", strrchr(key, '/'), 0);
+}
+
+QfsObjectId etcd_session_unique(EtcdSession *session) {
+  g_assert(session->id != 0);
+  return (QfsObjectId){session->id, ++session->last_serial};
+}
+
+/* ---- the lease ---- */
+
+static void forget_lease(EtcdSession *session) {
+  session->valid_until_us = 0;
+  session->id = session->epoch = session->wanted_epoch = 0;
+  session->lease = 0;
+  session->is_ending = FALSE;
+  etcd_drop(&session->of_lease);
+  etcd_drop(&session->of_guard);
+}
+
+static void ask_for_lease(EtcdSession *session) {
+  EtcdEnv *env = session->mirror->io->env;
+  EtcdFuture *future = session->of_lease = etcd_future_new(session->mirror->io);
+  if (session->is_ending)
+    env->revoke(env, session->lease, etcd_future_done, future);
+  else if (session->lease != 0)
+    env->renew(env, session->lease, etcd_future_done, future);
+  else
+    env->grant(env, session->config->lease_s, etcd_future_done, future);
+}
+
+static void extend(EtcdSession *session, const EtcdFuture *future) {
+  const gint64 ttl_us = future->reply.ttl_s * G_USEC_PER_SEC;
+  const gint64 from_us = BROKEN(etcd_lease_from_reply) ? future->done_us : future->sent_us;
+  if (session->lease == 0)
+    session->lease = future->reply.lease;
+  session->is_full = FALSE;
+  session->valid_until_us = from_us + ttl_us * TRUSTED_PERCENT / 100;
+  session->renew_us = from_us + ttl_us / RENEWALS_PER_LEASE;
+}
+
+static gboolean is_renewal_due(EtcdSession *session) {
+  return etcd_now_us(session->mirror->io) >= session->renew_us &&
+         etcd_mirror_confirm(session->mirror, session->renew_us); /* L5 */
+}
+
+static void keep_lease(EtcdSession *session, gboolean may_renew) {
+  if (session->of_lease == NULL &&
+      (session->lease == 0 || session->is_ending || (may_renew && is_renewal_due(session))))
+    ask_for_lease(session);
+  const EtcdReply *reply = etcd_await(&session->of_lease);
+  if (reply == NULL)
+    return;
+  if (session->is_ending && session->id == 0) {
+    forget_lease(session);
+  } else if (session->is_ending) {
+    etcd_mirror_reach(session->mirror, G_MAXINT64); /* the guard is about to go */
+  } else if (reply->outcome == ETCD_NOT_FOUND) {
+    etcd_session_end(session);
+  } else if (reply->outcome == ETCD_OK) {
+    extend(session, session->of_lease);
+    etcd_drop(&session->of_lease);
+  } else {
+    session->is_full = reply->outcome == ETCD_NO_SPACE;
+    etcd_await_ok(&session->of_lease);
+  }
+}
+
+void etcd_session_end(EtcdSession *session) {
+  if (session->is_ending || session->lease == 0)
+    return;
+  session->valid_until_us = 0;
+  session->is_ending = TRUE;
+  etcd_drop(&session->of_lease);
+  ask_for_lease(session);
+}
+
+void etcd_session_close(EtcdSession *session) {
+  etcd_session_end(session);
+  forget_lease(session);
+}
+
+/* ---- the guard ---- */
+
+/* NULL: all seats are taken. */
+static EtcdTxn *join_txn(EtcdSession *session) {
+  EtcdIo *io = session->mirror->io;
+  guint seat = 0;
+  while (etcd_mirror_next(session->mirror, etcd_table(ETCD_SEATS, seat).text, NULL) != NULL)
+    seat++;
+  if (seat >= SEATS) {
+    etcd_note_fault(io, "the store has %u mounts, and cannot have more", SEATS);
+    return NULL;
+  }
+  const EtcdKey table = etcd_table(ETCD_SEATS, seat);
+  const char *name = session->config->host_name != NULL ? session->config->host_name : "";
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_revision(txn, ETCD_REVISION_IS, etcd_session_key(session, ETCD_GUARDS).text, NULL, 0);
+  etcd_if_revision(txn, ETCD_REVISION_IS, table.text, etcd_end_of(table.text).text, 0);
+  etcd_session_put(session, txn->then, ETCD_GUARDS, etcd_counter_new(1));
+  etcd_session_put(session, txn->then, ETCD_ACKS, etcd_counter_new(0));
+  etcd_session_put(session, txn->then, table.text, g_bytes_new(name, strlen(name)));
+  etcd_put(txn->then, etcd_session_key(session, ETCD_GARBAGE_SESSIONS).text,
+           etcd_counter_new(io->env->piece_put != NULL));
+  return txn;
+}
+
+static EtcdTxn *fence_txn(const EtcdSession *session) {
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_if_value(txn, ETCD_VALUE_BELOW, etcd_session_key(session, ETCD_GUARDS).text,
+                etcd_counter_new(session->wanted_epoch));
+  etcd_session_put(session, txn->then, ETCD_GUARDS, etcd_counter_new(session->wanted_epoch));
+  return txn;
+}
+
+/* Whether it succeeded, the mirror tells. */
+static void write_guard(EtcdSession *session) {
+  if (session->of_guard == NULL) {
+    EtcdTxn *txn = session->id == 0 ? join_txn(session) : fence_txn(session);
+    session->of_guard = txn != NULL ? etcd_send(session->mirror->io, txn) : NULL;
+  }
+  const EtcdReply *reply = etcd_await(&session->of_guard);
+  if (reply == NULL)
+    return;
+  etcd_mirror_reach(session->mirror, G_MAXINT64);
+  if (reply->outcome != ETCD_OK)
+    etcd_session_end(session);
+  else if (!reply->succeeded && etcd_may_repeat(session->of_guard))
+    etcd_drop(&session->of_guard);
+}
+
+static void joined(EtcdSession *session) {
+  session->id = (guint64)session->lease;
+  session->count++;
+  ETCD_FOR_EACH (seat, session->mirror, ETCD_SEATS)
+    if (etcd_session_of(seat->key) == session->id)
+      session->clock.id = etcd_key_number(ETCD_SEATS, seat->key, 0) % SEATS;
+}
+
+void etcd_session_follow(EtcdSession *session) {
+  const EtcdSlot *guard =
+      etcd_mirror_find(session->mirror, etcd_session_key(session, ETCD_GUARDS).text);
+  if (guard == NULL && session->id != 0) {
+    g_message("this host's session in etcd has ended; it begins a new one");
+    forget_lease(session);
+  } else if (guard != NULL && etcd_counter_read(guard->value) != session->epoch) {
+    if (session->id == 0)
+      joined(session);
+    session->epoch = etcd_counter_read(guard->value);
+    etcd_drop(&session->of_guard);
+  }
+}
+
+void etcd_session_step(EtcdSession *session, gboolean may_renew) {
+  etcd_session_follow(session);
+  keep_lease(session, may_renew);
+  if (session->lease != 0 && !session->is_ending && !etcd_session_may_write(session))
+    write_guard(session);
+}
+
+gboolean etcd_session_may_write(const EtcdSession *session) {
+  return session->id != 0 && !session->is_ending && session->epoch >= session->wanted_epoch;
+}
+
+void etcd_session_guard(const EtcdSession *session, EtcdTxn *txn) {
+  if (!BROKEN(etcd_guard_skipped))
+    etcd_if_value(txn, ETCD_VALUE_IS, etcd_session_key(session, ETCD_GUARDS).text,
+                  etcd_counter_new(session->epoch));
+}
+
+void etcd_session_fence(EtcdSession *session) {
+  session->wanted_epoch = session->epoch + 1;
+}

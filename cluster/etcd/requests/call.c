@@ -1,0 +1,123 @@
+/* call.c - see call.h. */
+#include "cluster/etcd/requests/call.h"
+
+static gint64 timeout_us(const EtcdCall *call) {
+  return (gint64)call->host->config->timeout_ms * 1000;
+}
+
+static guint64 *change_counter(const EtcdCall *call) {
+  QfsEngineCounters *count = &call->host->count;
+  if (call->kind != &etcd_call_change || qfs_is_note_of_reading(call->request))
+    return NULL;
+  return call->request->type == QFS_REQUEST_REMOVE   ? &count->deletes
+         : call->request->type == QFS_REQUEST_RENAME ? &count->renames
+                                                     : &count->puts;
+}
+
+EtcdCall *etcd_call_new(EtcdHost *host, const EtcdCallKind *kind, QfsRequest *request) {
+  EtcdCall *call = g_malloc0(kind->size);
+  *call = (EtcdCall){kind, host, request, .link.data = call};
+  call->since_us = request->since_us != 0 ? request->since_us : etcd_now_us(&host->io);
+  etcd_call_progress(call);
+  g_queue_push_tail_link(&host->calls, &call->link);
+  host->count.gets += request->type == QFS_REQUEST_GET;
+  if (change_counter(call) != NULL)
+    ++*change_counter(call);
+  return call;
+}
+
+static void call_free(EtcdCall *call) {
+  if (call->kind->clear != NULL)
+    call->kind->clear(call);
+  g_clear_pointer(&call->commit, etcd_commit_free);
+  etcd_call_leave_line(call);
+  g_queue_unlink(&call->host->calls, &call->link);
+  g_free(call);
+}
+
+void etcd_call_answer(EtcdCall *call, QfsStatus status) {
+  if (call->request == NULL)
+    return;
+  if (change_counter(call) != NULL) {
+    QfsEngineCounters *count = &call->host->count;
+    count->acknowledged += status == QFS_OK;
+    count->timed_out += status == QFS_UNKNOWN;
+    count->refused += status == QFS_NO_QUORUM || status == QFS_NO_SPACE;
+  }
+  QfsRequest *request = g_steal_pointer(&call->request);
+  request->status = status;
+  request->done(request, request->user_data);
+}
+
+static void time_out(EtcdCall *call) {
+  EtcdCommit *commit = call->commit;
+  if (commit != NULL && commit->is_reported) { /* shared.h S1: the answer will not report it */
+    commit->is_reported = FALSE;
+    if (commit->events != NULL)
+      etcd_tell_listener(&call->host->audience, commit->events, NULL);
+  }
+  const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
+  etcd_call_answer(call, may_happen && !BROKEN(etcd_timeout_refuses) ? QFS_UNKNOWN : QFS_NO_QUORUM);
+}
+
+void etcd_call_step(EtcdCall *call) {
+  if (call->host->mirror.applied != 0)
+    call->kind->step(call);
+  if (call->request != NULL && call->host->stepped_us >= call->deadline_us)
+    time_out(call);
+  if (call->request == NULL && call->commit == NULL)
+    call_free(call);
+}
+
+void etcd_call_cut_off(EtcdCall *call) {
+  time_out(call);
+  call_free(call);
+}
+
+/* ---- waiting ---- */
+
+static void extend(gpointer data, gpointer now_us) {
+  EtcdCall *call = data;
+  call->deadline_us = *(gint64 *)now_us + timeout_us(call);
+}
+
+void etcd_call_progress(EtcdCall *call) {
+  gint64 now_us = etcd_now_us(&call->host->io);
+  if (call->line != NULL)
+    g_queue_foreach(g_hash_table_lookup(call->host->lines, call->line), extend, &now_us);
+  extend(call, &now_us);
+}
+
+gboolean etcd_call_may_show(EtcdCall *call, gint64 revision) {
+  EtcdHost *host = call->host;
+  if (etcd_is_visible(&host->visibility, revision))
+    return TRUE;
+  if (etcd_mirror_confirm(&host->mirror, host->stepped_us - timeout_us(call) / 4))
+    etcd_call_progress(call);
+  return FALSE;
+}
+
+gboolean etcd_call_is_first(EtcdCall *call) {
+  GHashTable *lines = call->host->lines;
+  GQueue *line = g_hash_table_lookup(lines, call->request->key);
+  if (line == NULL)
+    g_hash_table_insert(lines, g_strdup(call->request->key), line = g_queue_new());
+  if (call->line == NULL) {
+    call->line = g_strdup(call->request->key);
+    g_queue_push_tail(line, call);
+  }
+  return g_queue_peek_head(line) == call;
+}
+
+void etcd_call_leave_line(EtcdCall *call) {
+  g_autofree char *key = g_steal_pointer(&call->line);
+  GQueue *line = key != NULL ? g_hash_table_lookup(call->host->lines, key) : NULL;
+  if (line != NULL && g_queue_remove(line, call) && g_queue_is_empty(line))
+    g_hash_table_remove(call->host->lines, key);
+}
+
+gboolean etcd_call_may_commit(EtcdCall *call) {
+  if (call->host->session.is_full)
+    etcd_call_answer(call, QFS_NO_SPACE);
+  return call->request != NULL && etcd_session_may_write(&call->host->session);
+}

@@ -1,0 +1,220 @@
+/* change.c - every request that may write records: decide, store pieces, commit, answer.
+ *
+ * After a conflict it all begins again. A decision without writes counts only on a mirror that is
+ * confirmed, since no commit checks it.
+ */
+#include "cluster/etcd/coherence/turns.h"
+#include "cluster/etcd/requests/transaction.h"
+#include "cluster/etcd/values/upload.h"
+
+/* Chunks that are gone for so many runs in a row were not just replaced. */
+#define MISSES_MAX 3
+
+typedef struct {
+  EtcdCall call;
+  enum { DECIDING, STORING, COMMITTING, SHOWING } phase;
+  EtcdTransaction transaction;
+  guint64 session;       /* of the decision */
+  EtcdUpload *upload;    /* the chunks of its plan */
+  EtcdDownload *adopted; /* an object that it takes out of the garbage: a staged or a kept one */
+  QfsObjectId staged;
+  EtcdTurn turn;
+  guint conflicts, misses;
+  gboolean needs_confirmation;
+  gboolean is_writing;  /* read_leases.h D3 */
+  gboolean may_be_done; /* a commit was sent, and is not known to have failed */
+} Change;
+
+static void set_writing(Change *change, gboolean is_writing) {
+  const QfsTxn *decision = &change->transaction.decision;
+  for (guint i = 0; is_writing != change->is_writing && i < decision->n_writes; i++)
+    etcd_read_leases_note_write(&change->call.host->read_leases, decision->writes[i].record->key,
+                                is_writing ? 1 : -1);
+  change->is_writing = is_writing;
+}
+
+static void forget_decision(Change *change) {
+  set_writing(change, FALSE);
+  if (change->upload != NULL)
+    etcd_upload_free(g_steal_pointer(&change->upload),
+                     !change->may_be_done && !change->call.host->is_closed);
+  g_clear_pointer(&change->adopted, etcd_download_free);
+  g_clear_pointer(&change->call.commit, etcd_commit_free);
+  etcd_transaction_clear(&change->transaction);
+  change->phase = DECIDING;
+}
+
+/* locks.h X2. */
+static gboolean may_commit(EtcdCall *call) {
+  EtcdLocks *locks = &call->host->locks;
+  if (etcd_locks_count_lost(locks) > 0 && !BROKEN(etcd_write_after_lost_lock)) {
+    etcd_note_fault(&call->host->io, "this host has lost a lock, and changes nothing until the "
+                                     "program that took it releases it or ends");
+    etcd_call_answer(call, QFS_IO);
+  }
+  return etcd_call_may_commit(call) &&
+         (etcd_locks_are_published(locks) || BROKEN(etcd_write_before_locks));
+}
+
+/* ---- the phases; FALSE: the call waits, or was answered ---- */
+
+static void begin_storing(Change *change) {
+  EtcdHost *host = change->call.host;
+  const QfsTxn *decision = &change->transaction.decision;
+  const QfsTxnWrite *write = &decision->writes[0];
+  const gboolean adopts =
+      decision->request->type == QFS_REQUEST_KEEP || !qfs_object_is_none(change->staged);
+  if (change->transaction.names_chunks)
+    change->upload =
+        etcd_upload_new(&host->session, &host->chunks, write->base, write->record, decision->plan);
+  else if (adopts && !qfs_object_is_none(write->record->object))
+    change->adopted = etcd_download_new(&host->io, &host->chunks, write->record);
+  change->session = host->session.id;
+  change->phase = STORING;
+}
+
+static gboolean decide(Change *change) {
+  EtcdCall *call = &change->call;
+  EtcdHost *host = call->host;
+  const QfsTxn *decision = &change->transaction.decision;
+  if (call->request->type == QFS_REQUEST_WRITE && (call->request->flags & QFS_WRITE_STAGED))
+    change->staged = call->request->object;
+  if (!etcd_call_is_first(call) || !may_commit(call) ||
+      (change->needs_confirmation && !etcd_mirror_confirm(&host->mirror, call->since_us)) ||
+      !etcd_transaction_run(&change->transaction, call))
+    return FALSE;
+  if (decision->status == QFS_OK && decision->n_writes > 0) {
+    if (!etcd_turn_has_come(&host->session, decision->writes[0].record->key))
+      return FALSE;
+    begin_storing(change);
+    return TRUE;
+  }
+  change->needs_confirmation = TRUE;
+  if (!etcd_mirror_confirm(&host->mirror, call->since_us) && !BROKEN(etcd_refusal_not_confirmed))
+    return FALSE;
+  change->phase = SHOWING;
+  return TRUE;
+}
+
+static void send_commit(Change *change) {
+  EtcdHost *host = change->call.host;
+  const QfsTxn *decision = &change->transaction.decision;
+  QfsRecord *record = decision->writes[0].record;
+  EtcdTxn *txn = g_steal_pointer(&change->transaction.txn);
+  if (change->upload != NULL) {
+    record->attr.holes = qfs_plan_holes(decision->plan);
+    etcd_upload_add_to(change->upload, txn);
+  }
+  if (change->adopted != NULL) {
+    etcd_if_value(txn, ETCD_VALUE_IS, etcd_object_key(ETCD_OBJECTS, record->object).text,
+                  g_bytes_ref(record->spans));
+    if (!BROKEN(etcd_adopted_stays_garbage))
+      etcd_delete(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, record->object).text, NULL);
+  }
+  etcd_add_writes(decision, txn);
+  if (change->conflicts > 0)
+    etcd_turn_ask(&change->turn, &host->session, record->key, txn);
+  set_writing(change, TRUE);
+  change->call.commit = etcd_commit_send(&host->commits, txn,
+                                         etcd_note_new(decision, change->transaction.directories));
+  change->call.commit->is_reported = change->may_be_done = TRUE;
+  change->phase = COMMITTING;
+}
+
+/* The chunks of the version that the rule saw are gone. */
+static gboolean decide_anew(Change *change) {
+  EtcdCall *call = &change->call;
+  if (++change->misses == MISSES_MAX) {
+    etcd_note_fault(&call->host->io, "the pieces of the value are gone");
+    etcd_call_answer(call, call->request->type == QFS_REQUEST_KEEP ? QFS_STALE : QFS_IO);
+    return FALSE;
+  }
+  call->since_us = etcd_now_us(&call->host->io);
+  change->needs_confirmation = TRUE;
+  forget_decision(change);
+  return TRUE;
+}
+
+static gboolean store(Change *change) {
+  EtcdCall *call = &change->call;
+  QfsStatus status = QFS_OK;
+  if (change->session != call->host->session.id) { /* upload.h U2 */
+    forget_decision(change);
+    return TRUE;
+  }
+  if ((change->upload != NULL && !etcd_upload_step(change->upload, &status)) ||
+      (change->adopted != NULL && !etcd_download_verify(change->adopted)))
+    return FALSE;
+  if (status == QFS_STALE || (change->adopted != NULL && change->adopted->status != QFS_OK))
+    return decide_anew(change);
+  if (status != QFS_OK)
+    etcd_call_answer(call, status);
+  else if (may_commit(call))
+    send_commit(change);
+  return FALSE;
+}
+
+static gboolean await_commit(Change *change) {
+  EtcdCall *call = &change->call;
+  const QfsTxn *decision = &change->transaction.decision;
+  QfsStatus status;
+  if (!etcd_commit_await(call->commit, &status))
+    return FALSE;
+  change->may_be_done = status == QFS_OK || status == QFS_UNKNOWN;
+  if (status == QFS_OK) {
+    for (guint i = 0; i < decision->n_writes; i++)
+      decision->writes[i].record->seq = (guint64)call->commit->revision;
+    change->transaction.revision = BROKEN(etcd_ack_before_forgotten) ? 0 : call->commit->revision;
+    change->turn = (EtcdTurn){0};
+    change->phase = SHOWING;
+    etcd_call_progress(call);
+    return TRUE;
+  }
+  change->conflicts += call->commit->conflicted;
+  call->host->conflicts += call->commit->conflicted;
+  change->misses = 0;
+  forget_decision(change);
+  if (status != QFS_STALE)
+    etcd_call_answer(call, status);
+  return call->request != NULL;
+}
+
+/* A file that this request has left without a name stays until the host removes it. */
+static void pin_if_kept(EtcdCall *call, const QfsRecord *file) {
+  const gboolean keeps = call->request->type == QFS_REQUEST_KEEP || call->request->keep != NULL;
+  if (keeps && qfs_record_exists(file) && qfs_key_is_in(file->key, QFS_ORPHAN_DIR))
+    etcd_pins_set(&call->host->pins, etcd_orphan_id(file->number), TRUE);
+}
+
+static gboolean show(Change *change) {
+  EtcdCall *call = &change->call;
+  const QfsTxn *decision = &change->transaction.decision;
+  etcd_call_leave_line(call);
+  if (call->request != NULL) {
+    if (!etcd_call_may_show(call, change->transaction.revision))
+      return FALSE;
+    pin_if_kept(call, decision->record);
+    pin_if_kept(call, decision->replaced);
+    qfs_txn_fill_in(decision, call->request);
+    etcd_call_answer(call, decision->status);
+  }
+  forget_decision(change);
+  return FALSE;
+}
+
+static void step(EtcdCall *call) {
+  static gboolean (*const phases[])(Change *) = {
+      [DECIDING] = decide, [STORING] = store, [COMMITTING] = await_commit, [SHOWING] = show};
+  Change *change = (Change *)call;
+  while (phases[change->phase](change))
+    continue;
+}
+
+static void clear(EtcdCall *call) {
+  Change *change = (Change *)call;
+  forget_decision(change);
+  etcd_turn_give_up(&change->turn, &call->host->session);
+  etcd_staged_forget(call->host, change->staged);
+}
+
+const EtcdCallKind etcd_call_change = {sizeof(Change), step, clear};

@@ -1,0 +1,72 @@
+/* list.c - LIST: one range of etcd. The mirror keeps the entries for the lookups that follow. */
+#include "cluster/etcd/requests/call.h"
+
+#include <string.h>
+
+typedef struct {
+  EtcdCall call;
+  EtcdFuture *future;
+} List;
+
+static void get_page(EtcdTxn *txn, const char *of, const QfsRequest *request) {
+  const EtcdKey table = etcd_directory_table(of, request->key);
+  const EtcdKey from =
+      request->after != NULL ? etcd_after(etcd_join(table.text, request->after).text) : table;
+  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->limit + 1;
+}
+
+static int compare_keys(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
+}
+
+static gboolean add_entries(EtcdHost *host, const EtcdReply *reply, guint range,
+                            GPtrArray *entries) {
+  const EtcdRow *row;
+  for (guint i = 0; (row = etcd_row(reply, range, i)) != NULL; i++) {
+    QfsRecord *entry =
+        etcd_record_decode(etcd_key_file(row->key), row->value, NULL, reply->revision, NULL);
+    if (entry == NULL) {
+      etcd_note_fault(&host->io, "the key %s is damaged", row->key);
+      return FALSE;
+    }
+    etcd_mirror_learn(&host->mirror, reply, row->key, row);
+    g_ptr_array_add(entries, entry);
+  }
+  return TRUE;
+}
+
+static QfsStatus fill_in(EtcdHost *host, const EtcdReply *reply, QfsRequest *request) {
+  GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  request->entries = entries;
+  if (!add_entries(host, reply, 0, entries) ||
+      ((request->flags & QFS_LIST_TOMBSTONES) && !add_entries(host, reply, 1, entries)))
+    return QFS_IO;
+  g_ptr_array_sort(entries, compare_keys);
+  request->more = entries->len > request->limit;
+  if (request->more)
+    g_ptr_array_set_size(entries, (gint)request->limit);
+  if (entries->len > 0)
+    etcd_read_leases_note_listing(&host->read_leases, ((QfsRecord *)entries->pdata[0])->key,
+                                  entries->len);
+  return QFS_OK;
+}
+
+static void step(EtcdCall *call) {
+  List *list = (List *)call;
+  if (list->future == NULL) {
+    EtcdTxn *txn = etcd_txn_new();
+    get_page(txn, ETCD_ENTRIES, call->request);
+    if (call->request->flags & QFS_LIST_TOMBSTONES)
+      get_page(txn, ETCD_TOMBSTONES, call->request);
+    list->future = etcd_mirror_ask(&call->host->mirror, txn);
+  }
+  const EtcdReply *reply = etcd_mirror_await(&call->host->mirror, &list->future);
+  if (reply != NULL && etcd_call_may_show(call, etcd_head_of(reply)))
+    etcd_call_answer(call, fill_in(call->host, reply, call->request));
+}
+
+static void clear(EtcdCall *call) {
+  etcd_drop(&((List *)call)->future);
+}
+
+const EtcdCallKind etcd_call_list = {sizeof(List), step, clear};

@@ -1,0 +1,104 @@
+/* read.c - READ and SEEK: the bytes and the holes of the version that the request names. */
+#include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/values/download.h"
+
+#define SEEK_REGIONS 64
+
+typedef struct {
+  EtcdCall call;
+  EtcdDownload *download;
+  gboolean has_asked;
+} Read;
+
+static EtcdDownload *download_of(Read *read) {
+  EtcdHost *host = read->call.host;
+  if (read->download == NULL)
+    read->download = etcd_download_new(&host->io, &host->chunks, read->call.request->record);
+  return read->download;
+}
+
+static void clear(EtcdCall *call) {
+  g_clear_pointer(&((Read *)call)->download, etcd_download_free);
+}
+
+/* ---- READ ---- */
+
+static gboolean download_chunks(Read *read, guint64 first, guint n) {
+  if (!etcd_download_regions(download_of(read), first, first + n - 1, 0))
+    return FALSE;
+  for (guint i = 0; i < n && !read->has_asked; i++)
+    etcd_download_want(read->download, first + i);
+  read->has_asked = TRUE;
+  return etcd_download_chunks(read->download);
+}
+
+static GBytes *join(const Read *read, guint64 offset, guint64 length, guint n) {
+  g_autofree QfsChunk *chunks = g_new0(QfsChunk, n);
+  g_autofree QfsChunk **stored = g_new0(QfsChunk *, n);
+  for (guint i = 0; i < n; i++) {
+    chunks[i].data = etcd_download_chunk(read->download, offset / QFS_CHUNK_SIZE + i);
+    stored[i] = chunks[i].data != NULL ? &chunks[i] : NULL;
+  }
+  return qfs_value_join(read->call.request->record, offset, length, stored, n);
+}
+
+static void step_read(EtcdCall *call) {
+  Read *read = (Read *)call;
+  QfsRequest *request = call->request;
+  const QfsRecord *record = request->record;
+  const guint64 offset = MIN(request->offset, record->attr.size);
+  const guint64 length = MIN(request->length, record->attr.size - offset);
+  const guint64 first = offset / QFS_CHUNK_SIZE, end = MIN(offset + length, record->tail_offset);
+  const guint n = offset < end ? (guint)((end - 1) / QFS_CHUNK_SIZE - first + 1) : 0;
+  if (n > 0 && !download_chunks(read, first, n))
+    return;
+  const QfsStatus status = n > 0 ? read->download->status : QFS_OK;
+  if (status == QFS_OK)
+    request->data = join(read, offset, length, n);
+  etcd_call_answer(call, status);
+}
+
+const EtcdCallKind etcd_call_read = {sizeof(Read), step_read, clear};
+
+/* ---- SEEK ---- */
+
+static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean to_hole) {
+  const guint64 end = record->tail_offset + g_bytes_get_size(record->tail);
+  if (to_hole)
+    return MIN(MAX(offset, end), record->attr.size);
+  return offset < end ? offset : record->attr.size;
+}
+
+/* Moves request->offset as far as the loaded regions go. TRUE: it is what was sought. */
+static gboolean seek_in_chunks(const EtcdDownload *download, QfsRequest *request,
+                               gboolean to_hole) {
+  const guint64 index = etcd_download_seek(download, request->offset / QFS_CHUNK_SIZE, to_hole);
+  request->offset = CLAMP(index * QFS_CHUNK_SIZE, request->offset, request->record->tail_offset);
+  return index < download->end * ETCD_REGION_CHUNKS &&
+         request->offset < request->record->tail_offset;
+}
+
+static void step_seek(EtcdCall *call) {
+  QfsRequest *request = call->request;
+  const QfsRecord *record = request->record;
+  const gboolean to_hole = (request->flags & QFS_SEEK_HOLE) != 0;
+  while (request->offset < record->tail_offset && record->attr.holes > 0) {
+    EtcdDownload *download = download_of((Read *)call);
+    if (!etcd_download_regions(download, request->offset / QFS_CHUNK_SIZE,
+                               (record->tail_offset - 1) / QFS_CHUNK_SIZE, SEEK_REGIONS))
+      return;
+    if (download->status != QFS_OK || seek_in_chunks(download, request, to_hole)) {
+      etcd_call_answer(call, download->status);
+      return;
+    }
+    clear(call);
+    etcd_call_progress(call);
+  }
+  if (record->attr.holes > 0)
+    request->offset = seek_in_tail(record, request->offset, to_hole);
+  else if (to_hole || request->offset > record->attr.size)
+    request->offset = record->attr.size;
+  etcd_call_answer(call, QFS_OK);
+}
+
+const EtcdCallKind etcd_call_seek = {sizeof(Read), step_seek, clear};

@@ -1,0 +1,126 @@
+/* stage.c - QFS_WRITE_STAGE: chunks of an object that no record names yet.
+ *
+ * A staged object is garbage from its beginning, and this host pins it. The write that publishes it
+ * takes it out of the garbage. So nothing stays of a host that dies before.
+ */
+#include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/values/upload.h"
+
+typedef struct {
+  EtcdCall call;
+  guint64 session;
+  /* Before and after this request. `attr.size` counts the stored bytes. */
+  QfsRecord *base, *record;
+  QfsPlan *plan;
+  EtcdUpload *upload;
+  EtcdDownload *check; /* that the object was not collected while the host was away */
+  gboolean may_be_done;
+} Stage;
+
+const QfsRecord *etcd_staged_find(const EtcdHost *host, QfsObjectId object) {
+  const QfsRecord *record = g_hash_table_lookup(host->staged, &object.unique);
+  return record != NULL && qfs_object_equal(record->object, object) ? record : NULL;
+}
+
+void etcd_staged_forget(EtcdHost *host, QfsObjectId object) {
+  if (etcd_staged_find(host, object) != NULL && g_hash_table_remove(host->staged, &object.unique))
+    etcd_pins_count(&host->pins, object, -1);
+}
+
+static void clear(EtcdCall *call) {
+  Stage *stage = (Stage *)call;
+  if (stage->upload != NULL)
+    etcd_upload_free(g_steal_pointer(&stage->upload),
+                     !stage->may_be_done && !call->host->is_closed);
+  g_clear_pointer(&stage->check, etcd_download_free);
+  g_clear_pointer(&stage->plan, qfs_plan_free);
+  g_clear_pointer(&stage->base, qfs_record_unref);
+  g_clear_pointer(&stage->record, qfs_record_unref);
+  g_clear_pointer(&call->commit, etcd_commit_free);
+}
+
+static void begin(Stage *stage, const QfsRecord *base) {
+  EtcdHost *host = stage->call.host;
+  const QfsRequest *request = stage->call.request;
+  QfsRecord *record = stage->record = base != NULL ? qfs_record_copy(base) : qfs_record_new("");
+  record->tail_offset = MAX(record->tail_offset, request->offset + g_bytes_get_size(request->data));
+  etcd_name_write(&host->session, record);
+  stage->session = host->session.id;
+  stage->plan = qfs_plan_stage(request->offset, request->data, record->attr.size);
+  stage->upload = etcd_upload_new(&host->session, &host->chunks, base, record, stage->plan);
+  if (base != NULL) {
+    stage->base = qfs_record_ref(base);
+    stage->check = etcd_download_new(&host->io, &host->chunks, base);
+  }
+}
+
+static void send_commit(Stage *stage) {
+  const QfsObjectId object = stage->record->object;
+  EtcdTxn *txn = etcd_txn_new();
+  if (stage->base != NULL)
+    etcd_if_value(txn, ETCD_VALUE_IS, etcd_object_key(ETCD_OBJECTS, object).text,
+                  g_bytes_ref(stage->base->spans));
+  etcd_put(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, object).text, qfs_bytes_none());
+  etcd_upload_add_to(stage->upload, txn);
+  stage->call.commit = etcd_commit_send(&stage->call.host->commits, txn, NULL);
+  stage->may_be_done = TRUE;
+}
+
+static void refuse_collected(EtcdCall *call) {
+  etcd_note_fault(&call->host->io, "the host was away for so long that its pieces were collected");
+  etcd_call_answer(call, QFS_IO);
+}
+
+static void store(Stage *stage) {
+  EtcdCall *call = &stage->call;
+  const QfsRecord *base = etcd_staged_find(call->host, call->request->object);
+  if (base == NULL && !qfs_object_is_none(call->request->object)) {
+    etcd_call_answer(call, QFS_INVALID);
+    return;
+  }
+  if (stage->session != call->host->session.id) /* upload.h U2 */
+    clear(call);
+  if (stage->upload == NULL)
+    begin(stage, base);
+  QfsStatus status;
+  const gboolean is_checked = stage->check == NULL || etcd_download_verify(stage->check);
+  if (!etcd_upload_step(stage->upload, &status))
+    return;
+  if (status == QFS_STALE || (stage->check != NULL && stage->check->status != QFS_OK))
+    refuse_collected(call);
+  else if (status != QFS_OK)
+    etcd_call_answer(call, status);
+  else if (is_checked)
+    send_commit(stage);
+}
+
+static void remember(Stage *stage) {
+  EtcdHost *host = stage->call.host;
+  QfsRecord *record = stage->record;
+  record->attr.size = stage->plan->stored;
+  stage->call.request->object = record->object;
+  if (stage->base == NULL)
+    etcd_pins_count(&host->pins, record->object, 1);
+  if (stage->base == NULL || etcd_staged_find(host, record->object) != NULL)
+    g_hash_table_replace(host->staged, &record->object.unique, qfs_record_ref(record));
+  etcd_call_progress(&stage->call);
+}
+
+static void step(EtcdCall *call) {
+  Stage *stage = (Stage *)call;
+  QfsStatus status;
+  if (call->commit != NULL) {
+    if (!etcd_commit_await(call->commit, &status))
+      return;
+    stage->may_be_done = status == QFS_OK || status == QFS_UNKNOWN;
+    if (status == QFS_OK && call->request != NULL)
+      remember(stage);
+    clear(call);
+    if (status != QFS_STALE)
+      etcd_call_answer(call, status);
+  }
+  if (call->request != NULL && etcd_call_is_first(call) && etcd_call_may_commit(call))
+    store(stage);
+}
+
+const EtcdCallKind etcd_call_stage = {sizeof(Stage), step, clear};

@@ -1,0 +1,279 @@
+/* transaction.c - see transaction.h. */
+#include "cluster/etcd/requests/transaction.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/values/upload.h"
+#include "cluster/files/files.h"
+
+#include <string.h>
+
+/* The directories in the note of a commit take about so many bytes at most. */
+#define DIRECTORIES_BYTES_MAX 16384
+#define DIRECTORY_BYTES 80
+
+static EtcdMirror *mirror_of(const EtcdTransaction *t) {
+  return &t->call->host->mirror;
+}
+
+/* ---- reading the mirror ---- */
+
+static void want(EtcdTransaction *t, const char *key) {
+  if (etcd_mirror_get(mirror_of(t), key) == NULL)
+    g_ptr_array_add(t->wanted, g_strdup(key));
+  t->waits = TRUE;
+}
+
+/* NULL: not known. `holds`: the key has to stay as it is until the commit. */
+static const EtcdSlot *look(EtcdTransaction *t, const char *key, gboolean holds) {
+  const EtcdSlot *slot = etcd_mirror_get(mirror_of(t), key);
+  if (slot == NULL)
+    return NULL;
+  t->revision = MAX(t->revision, slot->revision);
+  if (holds && t->txn != NULL)
+    etcd_if_revision(t->txn, ETCD_REVISION_IS, key, NULL, slot->value != NULL ? slot->revision : 0);
+  return slot;
+}
+
+static gboolean want_record(EtcdTransaction *t, const char *key) {
+  want(t, etcd_file_key(ETCD_ENTRIES, key).text);
+  want(t, etcd_file_key(ETCD_TOMBSTONES, key).text);
+  want(t, etcd_file_key(ETCD_TAILS, key).text);
+  return FALSE;
+}
+
+static gboolean refuse_damaged(EtcdTransaction *t, const EtcdSlot *slot) {
+  etcd_note_fault(mirror_of(t)->io, "the key %s is damaged", slot->key);
+  return qfs_txn_refuse(&t->decision, QFS_IO);
+}
+
+static gboolean read_record(EtcdTransaction *t, const char *key, gboolean holds,
+                            const QfsRecord **out) {
+  const QfsRequest *request = t->decision.request;
+  const EtcdSlot *slot = look(t, etcd_file_key(ETCD_ENTRIES, key).text, holds);
+  if (slot != NULL && slot->value == NULL)
+    slot = look(t, etcd_file_key(ETCD_TOMBSTONES, key).text,
+                holds && !BROKEN(etcd_tombstone_not_compared));
+  *out = NULL;
+  if (slot == NULL || slot->value == NULL)
+    return slot != NULL || want_record(t, key);
+  const EtcdSlot *tail = etcd_mirror_get(mirror_of(t), etcd_file_key(ETCD_TAILS, key).text);
+  gboolean is_whole;
+  QfsRecord *record = etcd_record_decode(key, slot->value, tail != NULL ? tail->value : NULL,
+                                         mirror_of(t)->applied, &is_whole);
+  g_ptr_array_add(t->records, record);
+  if (record == NULL || (!is_whole && tail != NULL))
+    return refuse_damaged(t, slot);
+  *out = record;
+  t->lacks_tail = !is_whole;
+  return is_whole || (request->type == QFS_REQUEST_GET && (request->flags & QFS_GET_ATTRS)) ||
+         want_record(t, key);
+}
+
+static gboolean read_numbered(EtcdTransaction *t, guint64 number, gboolean holds,
+                              const QfsRecord **out) {
+  const EtcdKey place = etcd_key(ETCD_PLACES, number);
+  const EtcdSlot *slot = look(t, place.text, holds);
+  t->is_leased = FALSE;
+  *out = NULL;
+  if (slot == NULL)
+    want(t, place.text);
+  if (slot == NULL || slot->value == NULL)
+    return slot != NULL;
+  EtcdReader in = etcd_reader(slot->value);
+  g_autofree char *key = etcd_read_text(&in);
+  return in.is_damaged ? refuse_damaged(t, slot) : read_record(t, key, FALSE, out);
+}
+
+/* ---- the questions of kv.h ---- */
+
+static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
+  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdReadLeases *leases = &t->call->host->read_leases;
+  gboolean are_known = TRUE;
+  for (guint i = 0; i < n; i++) {
+    are_known = read_record(t, keys[i], !BROKEN(etcd_read_not_compared), &out[i]) && are_known;
+    if (txn->request->type == QFS_REQUEST_GET)
+      etcd_read_leases_note_read(leases, keys[i], t->call->since_us);
+    t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i]);
+  }
+  return are_known;
+}
+
+static gboolean ask_numbered(QfsTxn *txn, guint64 number, const QfsRecord **out) {
+  return read_numbered((EtcdTransaction *)txn, number, FALSE, out);
+}
+
+/* One comparison holds all parents, however many they are. */
+static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
+  EtcdTransaction *t = (EtcdTransaction *)txn;
+  if (hold == QFS_HOLD_PARENT && !t->holds_parents && !BROKEN(etcd_moves_not_compared))
+    etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_MOVES, NULL, mirror_of(t)->applied + 1);
+  t->holds_parents |= hold == QFS_HOLD_PARENT;
+  if (!read_numbered(t, number, hold == QFS_HOLD_EXISTS, out))
+    return FALSE;
+  if (*out != NULL && (*out)->kind != QFS_KIND_DIRECTORY)
+    *out = NULL;
+  return TRUE;
+}
+
+static void probe(EtcdTransaction *t, guint64 number, const char *table) {
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_get(txn->then, table, etcd_end_of(table).text)->limit = 1;
+  t->probe.future = etcd_mirror_ask(mirror_of(t), txn);
+  t->probe.asked = number;
+  t->waits = TRUE;
+}
+
+/* The mirror cannot show that a directory is empty; but it can show one entry. */
+static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
+  EtcdTransaction *t = (EtcdTransaction *)txn;
+  g_autofree char *dir = qfs_dir_text(number);
+  const EtcdKey table = etcd_directory_table(ETCD_ENTRIES, dir);
+  const EtcdSlot *entry = t->probe.entry != NULL ? look(t, t->probe.entry, FALSE) : NULL;
+  t->is_leased = FALSE;
+  *out = t->probe.entry == NULL;
+  if (t->probe.number != number || (!*out && (entry == NULL || entry->value == NULL))) {
+    probe(t, number, table.text);
+    return FALSE;
+  }
+  if (*out && !BROKEN(etcd_emptiness_not_compared))
+    etcd_if_revision(t->txn, ETCD_REVISION_IS, table.text, etcd_end_of(table.text).text, 0);
+  return TRUE;
+}
+
+static gint64 ask_wall_ns(QfsTxn *txn) {
+  EtcdEnv *env = mirror_of((EtcdTransaction *)txn)->io->env;
+  return env->wall_ns(env);
+}
+
+static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
+  EtcdHost *host = ((EtcdTransaction *)txn)->call->host;
+  *out = qfs_clock_next(&host->session.clock, ask_wall_ns(txn) / 1000000);
+  return TRUE;
+}
+
+static gboolean ask_number(QfsTxn *txn, guint64 *out) {
+  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdNumbers *numbers = &t->call->host->numbers;
+  if (t->number == 0)
+    t->number = etcd_numbers_take(numbers);
+  if (t->number == 0 && numbers->is_full)
+    return qfs_txn_refuse(txn, QFS_NO_SPACE);
+  *out = t->number;
+  t->waits |= *out == 0;
+  return *out != 0;
+}
+
+static void name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  EtcdTransaction *t = (EtcdTransaction *)txn;
+  const QfsRecord *staged = etcd_staged_find(t->call->host, record->object);
+  t->names_chunks = txn->plan != NULL;
+  if (txn->plan == NULL && staged != NULL)
+    qfs_set_bytes(&record->spans, g_bytes_ref(staged->spans));
+  else
+    etcd_name_write(&t->call->host->session, record);
+}
+
+/* ---- running ---- */
+
+static gboolean add_directories_above(EtcdTransaction *t, const char *key) {
+  gsize bytes = 0;
+  for (const QfsRecord *dir; qfs_key_dir(key) != 0 && bytes < DIRECTORIES_BYTES_MAX;
+       key = dir->key) {
+    if (!read_numbered(t, qfs_key_dir(key), FALSE, &dir))
+      return FALSE;
+    if (dir == NULL)
+      break;
+    g_ptr_array_add(t->directories, (gpointer)dir);
+    bytes += DIRECTORY_BYTES + strlen(dir->key) + g_bytes_get_size(dir->xattrs);
+  }
+  return TRUE;
+}
+
+static void find_directories(EtcdTransaction *t) {
+  const char *key = t->decision.request->key, *key2 = t->decision.request->key2;
+  if (add_directories_above(t, key) && key2 != NULL && qfs_key_dir(key2) != qfs_key_dir(key))
+    add_directories_above(t, key2);
+}
+
+static gboolean await_probe(EtcdTransaction *t) {
+  const EtcdReply *reply = etcd_mirror_await(mirror_of(t), &t->probe.future);
+  if (reply == NULL)
+    return t->probe.future == NULL;
+  const EtcdRow *row = etcd_row(reply, 0, 0);
+  g_free(t->probe.entry);
+  t->probe.entry = row != NULL ? g_strdup(row->key) : NULL;
+  t->probe.number = t->probe.asked;
+  if (row != NULL)
+    etcd_mirror_learn(mirror_of(t), reply, row->key, row);
+  etcd_drop(&t->probe.future);
+  return TRUE;
+}
+
+static gboolean await_fetch(EtcdTransaction *t) {
+  const EtcdReply *reply = etcd_mirror_await(mirror_of(t), &t->fetch);
+  if (reply == NULL)
+    return t->fetch == NULL;
+  for (guint i = 0; i < t->wanted->len; i++)
+    etcd_mirror_learn(mirror_of(t), reply, t->wanted->pdata[i], etcd_row(reply, i, 0));
+  etcd_drop(&t->fetch);
+  return TRUE;
+}
+
+static void fetch(EtcdTransaction *t) {
+  EtcdTxn *txn = etcd_txn_new();
+  for (guint i = 0; i < t->wanted->len; i++)
+    etcd_get(txn->then, t->wanted->pdata[i], NULL);
+  t->fetch = etcd_mirror_ask(mirror_of(t), txn);
+}
+
+static void forget_run(EtcdTransaction *t) {
+  qfs_txn_reset(&t->decision, NULL);
+  g_clear_pointer(&t->txn, etcd_txn_free);
+  g_clear_pointer(&t->records, g_ptr_array_unref);
+  g_clear_pointer(&t->directories, g_ptr_array_unref);
+  g_clear_pointer(&t->wanted, g_ptr_array_unref);
+  t->revision = 0;
+  t->waits = t->holds_parents = t->names_chunks = t->lacks_tail = FALSE;
+}
+
+static void begin_run(EtcdTransaction *t, const QfsRequest *request) {
+  static const QfsTxnOps questions = {
+      .get = ask_keys,
+      .numbered = ask_numbered,
+      .directory = ask_directory,
+      .is_empty = ask_is_empty,
+      .timestamp = ask_timestamp,
+      .number = ask_number,
+      .wall_ns = ask_wall_ns,
+      .name_chunks = name_chunks,
+  };
+  forget_run(t);
+  t->decision.ops = &questions;
+  qfs_txn_reset(&t->decision, request);
+  t->txn = request->type != QFS_REQUEST_GET ? etcd_txn_new() : NULL;
+  t->records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  t->directories = g_ptr_array_new();
+  t->wanted = g_ptr_array_new_with_free_func(g_free);
+  t->is_leased = request->type == QFS_REQUEST_GET;
+}
+
+gboolean etcd_transaction_run(EtcdTransaction *t, EtcdCall *call) {
+  t->call = call;
+  if (!await_probe(t) || !await_fetch(t))
+    return FALSE;
+  begin_run(t, call->request);
+  qfs_files_decide(&t->decision);
+  if (!t->waits && t->decision.n_events > 0)
+    find_directories(t);
+  if (t->wanted->len > 0)
+    fetch(t);
+  return !t->waits;
+}
+
+void etcd_transaction_clear(EtcdTransaction *t) {
+  forget_run(t);
+  etcd_drop(&t->fetch);
+  etcd_drop(&t->probe.future);
+  g_clear_pointer(&t->probe.entry, g_free);
+  t->probe.number = 0;
+}

@@ -1,0 +1,71 @@
+/* writes.c - the records of a decision as puts and deletes of the keys in schema.h. */
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/requests/transaction.h"
+
+static gboolean is_file(const QfsRecord *record) {
+  return qfs_record_exists(record) && !qfs_record_is_link(record);
+}
+
+static gboolean is_same_file(const QfsRecord *a, const QfsRecord *b) {
+  return is_file(a) && is_file(b) && a->number == b->number;
+}
+
+/* Nobody can name a key of the store's own again, so it needs no tombstone. */
+static void write_record(GArray *ops, const QfsRecord *base, const QfsRecord *record) {
+  const gboolean exists = qfs_record_exists(record);
+  const EtcdKey entry = etcd_file_key(ETCD_ENTRIES, record->key);
+  const EtcdKey tombstone = etcd_file_key(ETCD_TOMBSTONES, record->key);
+  if (exists || record->key[0] != '/')
+    etcd_put(ops, exists ? entry.text : tombstone.text, etcd_record_encode(record));
+  if (base != NULL && qfs_record_exists(base) != exists)
+    etcd_delete(ops, exists ? tombstone.text : entry.text, NULL);
+}
+
+/* Other hosts find the tail of a replaced value in the event of its key (QfsForeignWrite). */
+static void write_tail(GArray *ops, const QfsRecord *base, const QfsRecord *record,
+                       gboolean replaces) {
+  const EtcdKey key = etcd_file_key(ETCD_TAILS, record->key);
+  if (!replaces && is_same_file(base, record) && g_bytes_equal(base->tail, record->tail))
+    return;
+  if (etcd_has_tail_apart(record))
+    etcd_put(ops, key.text, g_bytes_ref(record->tail));
+  else if (etcd_has_tail_apart(base))
+    etcd_delete(ops, key.text, NULL);
+}
+
+static void write_place(GArray *ops, const QfsRecord *record) {
+  GByteArray *out = g_byte_array_new();
+  etcd_write_text(out, record->key);
+  etcd_put(ops, etcd_key(ETCD_PLACES, record->number).text, etcd_seal(out));
+  if (qfs_key_is_in(record->key, QFS_ORPHAN_DIR))
+    etcd_put(ops, etcd_key(ETCD_GARBAGE_ORPHANS, record->number).text, qfs_bytes_none());
+}
+
+/* The next version of `file`, at whichever key; NULL: the file is gone. */
+static const QfsRecord *next_of(const QfsTxn *decision, const QfsRecord *file) {
+  for (guint i = 0; i < decision->n_writes; i++)
+    if (is_same_file(decision->writes[i].record, file))
+      return decision->writes[i].record;
+  return NULL;
+}
+
+void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn) {
+  gboolean moves_directory = FALSE;
+  for (guint i = 0; i < decision->n_writes; i++) {
+    const QfsRecord *base = decision->writes[i].base, *record = decision->writes[i].record;
+    const QfsRecord *next = next_of(decision, base);
+    write_record(txn->then, base, record);
+    write_tail(txn->then, base, record, qfs_is_replacing_write(decision->request));
+    if (is_file(record) && !is_same_file(base, record))
+      write_place(txn->then, record);
+    if (is_file(base) && next == NULL)
+      etcd_delete(txn->then, etcd_key(ETCD_PLACES, base->number).text, NULL);
+    if (qfs_txn_drops_object(decision, i))
+      etcd_put(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, base->object).text,
+               qfs_bytes_none());
+    moves_directory |= next != NULL && next->kind == QFS_KIND_DIRECTORY &&
+                       qfs_key_dir(next->key) != qfs_key_dir(base->key);
+  }
+  if (moves_directory)
+    etcd_put(txn->then, ETCD_MOVES, qfs_bytes_none());
+}

@@ -1,0 +1,107 @@
+/* chunk_map.c - see chunk_map.h.
+ *
+ * A region is stored as runs of chunks of one length that follow each other in one piece: first
+ * chunk, count, piece, offset, length.
+ */
+#include "cluster/etcd/values/chunk_map.h"
+#include "cluster/etcd/protocol/codec.h"
+
+#include <string.h>
+
+gboolean etcd_place_is_next(const EtcdPlace *a, const EtcdPlace *b) {
+  return qfs_object_equal(a->piece, b->piece) &&
+         b->offset == a->offset + ETCD_CHECKSUM_BYTES + a->length;
+}
+
+EtcdKey etcd_region_key(QfsObjectId object, guint64 number) {
+  return etcd_key(etcd_object_table(ETCD_REGIONS, object).text, number);
+}
+
+GBytes *etcd_region_encode(const EtcdRegion *region) {
+  g_autoptr(GByteArray) out = g_byte_array_new();
+  for (guint first = 0, n; first < ETCD_REGION_CHUNKS; first += n) {
+    const EtcdPlace *run = &region->place[first];
+    for (n = 1; first + n < ETCD_REGION_CHUNKS; n++)
+      if (run[n].length != run->length || !etcd_place_is_next(&run[n - 1], &run[n]))
+        break;
+    const guint64 fields[] = {first,       n,          run->piece.placement, run->piece.unique,
+                              run->offset, run->length};
+    for (guint i = 0; run->length > 0 && i < G_N_ELEMENTS(fields); i++)
+      etcd_write_number(out, fields[i]);
+  }
+  return out->len > 0 ? etcd_seal(g_steal_pointer(&out)) : NULL;
+}
+
+EtcdRegion *etcd_region_decode(guint64 number, GBytes *value) {
+  g_autofree EtcdRegion *region = g_new0(EtcdRegion, 1);
+  EtcdReader in = value != NULL ? etcd_reader(value) : (EtcdReader){0};
+  region->number = number;
+  while (etcd_has_more(&in)) {
+    const guint64 first = etcd_read_number(&in), n = etcd_read_number(&in);
+    EtcdPlace place;
+    place.piece.placement = etcd_read_number(&in);
+    place.piece.unique = etcd_read_number(&in);
+    place.offset = (guint32)etcd_read_number(&in);
+    place.length = (guint32)etcd_read_number(&in);
+    if (first >= ETCD_REGION_CHUNKS || n > ETCD_REGION_CHUNKS - first ||
+        place.length > QFS_CHUNK_SIZE || place.offset > G_MAXINT32)
+      return NULL;
+    for (guint i = 0; i < n; i++, place.offset += ETCD_CHECKSUM_BYTES + place.length)
+      region->place[first + i] = place;
+  }
+  return in.is_damaged ? NULL : g_steal_pointer(&region);
+}
+
+/* Is one of its first `n` chunks in `piece`? */
+static gboolean uses(const EtcdRegion *region, guint n, QfsObjectId piece) {
+  while (n-- > 0)
+    if (region->place[n].length > 0 && qfs_object_equal(region->place[n].piece, piece))
+      return TRUE;
+  return FALSE;
+}
+
+void etcd_piece_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept) {
+  for (guint i = 0; i < ETCD_REGION_CHUNKS; i++) {
+    const QfsObjectId piece = region->place[i].piece;
+    if (region->place[i].length == 0 || uses(region, i, piece) ||
+        (kept != NULL && uses(kept, ETCD_REGION_CHUNKS, piece)))
+      continue;
+    etcd_write_number(list, piece.placement);
+    etcd_write_number(list, piece.unique);
+    etcd_write_number(list, region->number);
+  }
+}
+
+void etcd_piece_list_read(GBytes *list, QfsObjectId object, GPtrArray *names) {
+  for (EtcdReader in = etcd_reader(list); etcd_has_more(&in);) {
+    QfsObjectId piece;
+    piece.placement = etcd_read_number(&in);
+    piece.unique = etcd_read_number(&in);
+    g_ptr_array_add(names, g_strdup(etcd_piece_name(piece, object, etcd_read_number(&in)).text));
+  }
+}
+
+gboolean etcd_region_has_piece(const EtcdRegion *region, const char *name) {
+  return uses(region, ETCD_REGION_CHUNKS, etcd_key_object("", name));
+}
+
+EtcdKey etcd_piece_name(QfsObjectId piece, QfsObjectId object, guint64 region) {
+  EtcdKey name =
+      etcd_key(etcd_object_table(etcd_object_table("", piece).text, object).text, region);
+  g_strdelimit(strchr(name.text, '/') + 1, "/", '-');
+  return name;
+}
+
+EtcdKey etcd_piece_region_key(const char *name) {
+  const QfsObjectId object = {etcd_key_number("", name, 2), etcd_key_number("", name, 3)};
+  return etcd_region_key(object, etcd_key_number("", name, 4));
+}
+
+gboolean etcd_piece_is_in_bucket(const char *name) {
+  return etcd_key_object("", name).unique % 2 == 1;
+}
+
+guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId piece, GBytes *data) {
+  const guint64 sum = qfs_chunk_checksum(object, index, piece.placement, piece.unique, data);
+  return GUINT64_TO_BE(sum);
+}

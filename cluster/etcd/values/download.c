@@ -1,0 +1,265 @@
+/* download.c - see download.h. */
+#include "cluster/etcd/values/download.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+/* Chunks that follow each other in one piece. */
+typedef struct {
+  guint64 first, last;
+  EtcdFuture *future;
+} Read;
+
+static void read_clear(gpointer data) {
+  etcd_drop(&((Read *)data)->future);
+}
+
+EtcdDownload *etcd_download_new(EtcdIo *io, EtcdCache *cache, const QfsRecord *record) {
+  EtcdDownload *download = g_new(EtcdDownload, 1);
+  *download = (EtcdDownload){.io = io, .cache = cache, .record = qfs_record_ref(record)};
+  download->regions = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
+  download->chunks =
+      g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, (GDestroyNotify)g_bytes_unref);
+  download->reads = g_array_new(FALSE, FALSE, sizeof(Read));
+  g_array_set_clear_func(download->reads, read_clear);
+  return download;
+}
+
+void etcd_download_free(EtcdDownload *download) {
+  qfs_record_unref(download->record);
+  g_hash_table_unref(download->regions);
+  g_hash_table_unref(download->chunks);
+  g_array_unref(download->reads);
+  etcd_drop(&download->of_regions);
+  etcd_drop(&download->of_object);
+  g_free(download->missing);
+  g_free(download);
+}
+
+static void fail(EtcdDownload *download, const char *what, const char *name, const char *how) {
+  etcd_note_fault(download->io, "the %s %s is %s", what, name, how);
+  download->status = QFS_IO;
+}
+
+/* ---- the cache ---- */
+
+static EtcdKey cached_region(const QfsRecord *record, guint64 number) {
+  const QfsSpan write = qfs_spans_get(record->spans, 0);
+  return etcd_key(etcd_object_table("region/", (QfsObjectId){write.lo, write.hi}).text, number);
+}
+
+static EtcdKey cached_chunk(const EtcdPlace *place) {
+  return etcd_key(etcd_object_table("chunk/", place->piece).text, place->offset);
+}
+
+void etcd_remember_region(EtcdCache *cache, const QfsRecord *record, guint64 number,
+                          GBytes *value) {
+  etcd_cache_put(cache, cached_region(record, number).text, value, 0);
+}
+
+void etcd_remember_chunk(EtcdCache *cache, const EtcdPlace *place, GBytes *data) {
+  /* A copy: `data` may be a small part of a large buffer. */
+  g_autoptr(GBytes) copy = g_bytes_new(g_bytes_get_data(data, NULL), g_bytes_get_size(data));
+  etcd_cache_put(cache, cached_chunk(place).text, copy, 0);
+}
+
+/* ---- regions ---- */
+
+static EtcdOp *get_object(const EtcdDownload *download, EtcdTxn *txn) {
+  return etcd_get(txn->then, etcd_object_key(ETCD_OBJECTS, download->record->object).text, NULL);
+}
+
+static gboolean shows_version(const EtcdDownload *download, const EtcdReply *reply) {
+  const EtcdRow *row = reply->outcome == ETCD_OK ? etcd_row(reply, 0, 0) : NULL;
+  return row != NULL &&
+         (g_bytes_equal(row->value, download->record->spans) || BROKEN(etcd_later_regions_read));
+}
+
+gboolean etcd_download_verify(EtcdDownload *download) {
+  if (download->of_object == NULL) {
+    EtcdTxn *txn = etcd_txn_new();
+    get_object(download, txn);
+    download->of_object = etcd_send(download->io, txn);
+  }
+  const EtcdReply *reply = etcd_await_ok(&download->of_object);
+  if (reply != NULL && !shows_version(download, reply))
+    download->status = QFS_STALE;
+  return reply != NULL;
+}
+
+static void add_region(EtcdDownload *download, guint64 number, GBytes *value) {
+  EtcdRegion *region = etcd_region_decode(number, value);
+  if (region != NULL)
+    g_hash_table_replace(download->regions, &region->number, region);
+  else
+    fail(download, "key", etcd_region_key(download->record->object, number).text, "damaged");
+}
+
+static gboolean load_cached(EtcdDownload *download, guint64 first, guint64 end) {
+  for (guint64 number = first; number < end; number++) {
+    const EtcdSlot *slot =
+        etcd_cache_get(download->cache, cached_region(download->record, number).text);
+    if (slot == NULL)
+      return FALSE;
+    add_region(download, number, slot->value);
+  }
+  download->end = end;
+  return TRUE;
+}
+
+static void ask_for_regions(EtcdDownload *download, guint64 first, guint64 end, guint limit) {
+  const QfsObjectId object = download->record->object;
+  const gint64 revision = download->is_past ? (gint64)download->record->seq : 0;
+  EtcdTxn *txn = etcd_txn_new();
+  get_object(download, txn)->revision = revision;
+  EtcdOp *get =
+      etcd_get(txn->then, etcd_region_key(object, first).text, etcd_region_key(object, end).text);
+  get->revision = revision;
+  get->limit = limit;
+  etcd_drop(&download->of_regions);
+  download->of_regions = etcd_send(download->io, txn);
+}
+
+static void load_replied(EtcdDownload *download, const EtcdReply *reply, guint64 first, guint64 end,
+                         guint limit) {
+  const EtcdRow *row;
+  download->end = end;
+  etcd_remember_region(download->cache, download->record, first, NULL); /* unless it has a row */
+  for (guint i = 0; (row = etcd_row(reply, 1, i)) != NULL; i++) {
+    const guint64 number = etcd_key_number(ETCD_REGIONS, row->key, 2);
+    etcd_remember_region(download->cache, download->record, number, row->value);
+    add_region(download, number, row->value);
+    if (i + 1 == limit)
+      download->end = number + 1;
+  }
+}
+
+gboolean etcd_download_regions(EtcdDownload *download, guint64 first, guint64 last, guint limit) {
+  const guint64 end = last / ETCD_REGION_CHUNKS + 1;
+  first /= ETCD_REGION_CHUNKS;
+  if (download->end != 0 || download->status != QFS_OK)
+    return TRUE;
+  if (download->of_regions == NULL && load_cached(download, first, limit != 0 ? first + 1 : end))
+    return TRUE;
+  if (download->of_regions == NULL)
+    ask_for_regions(download, first, end, limit);
+  const EtcdReply *reply = etcd_await(&download->of_regions);
+  if (reply == NULL)
+    return FALSE;
+  if (shows_version(download, reply)) {
+    load_replied(download, reply, first, end, limit);
+  } else if (download->is_past) {
+    download->status = QFS_STALE;
+  } else {
+    download->is_past = TRUE;
+    ask_for_regions(download, first, end, limit);
+    return FALSE;
+  }
+  return TRUE;
+}
+
+const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 number) {
+  return g_hash_table_lookup(download->regions, &number);
+}
+
+const EtcdPlace *etcd_download_place(const EtcdDownload *download, guint64 index) {
+  static const EtcdPlace hole;
+  const EtcdRegion *region = etcd_download_region(download, index / ETCD_REGION_CHUNKS);
+  return region != NULL ? &region->place[index % ETCD_REGION_CHUNKS] : &hole;
+}
+
+static guint64 next_region(const EtcdDownload *download, guint64 after) {
+  guint64 next = download->end, *number;
+  GHashTableIter iter;
+  g_hash_table_iter_init(&iter, download->regions);
+  while (g_hash_table_iter_next(&iter, (gpointer *)&number, NULL))
+    if (*number > after)
+      next = MIN(next, *number);
+  return next;
+}
+
+guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean to_hole) {
+  while (index < download->end * ETCD_REGION_CHUNKS &&
+         (etcd_download_place(download, index)->length == 0) != to_hole) {
+    const guint64 number = index / ETCD_REGION_CHUNKS;
+    index = etcd_download_region(download, number) != NULL
+                ? index + 1
+                : next_region(download, number) * ETCD_REGION_CHUNKS;
+  }
+  return index;
+}
+
+/* ---- chunks ---- */
+
+static void add_chunk(EtcdDownload *download, guint64 index, GBytes *data) {
+  g_hash_table_insert(download->chunks, g_memdup2(&index, sizeof index), g_bytes_ref(data));
+}
+
+GBytes *etcd_download_chunk(const EtcdDownload *download, guint64 index) {
+  return g_hash_table_lookup(download->chunks, &index);
+}
+
+void etcd_download_want(EtcdDownload *download, guint64 index) {
+  const EtcdPlace *place = etcd_download_place(download, index);
+  if (place->length == 0)
+    return;
+  const EtcdSlot *slot = etcd_cache_get(download->cache, cached_chunk(place).text);
+  GArray *reads = download->reads;
+  Read *before = reads->len > 0 ? &g_array_index(reads, Read, reads->len - 1) : NULL;
+  if (slot != NULL)
+    add_chunk(download, index, slot->value);
+  else if (before != NULL && before->last + 1 == index &&
+           etcd_place_is_next(etcd_download_place(download, index - 1), place))
+    before->last = index;
+  else
+    g_array_append_vals(reads, &(Read){index, index, NULL}, 1);
+}
+
+/* FALSE: a checksum is wrong. */
+static gboolean take_chunks(EtcdDownload *download, const Read *read, const guint8 *bytes) {
+  for (guint64 index = read->first; index <= read->last; index++) {
+    const EtcdPlace *place = etcd_download_place(download, index);
+    g_autoptr(GBytes) data = g_bytes_new(bytes + ETCD_CHECKSUM_BYTES, place->length);
+    const guint64 sum = etcd_chunk_checksum(download->record->object, index, place->piece, data);
+    if (memcmp(bytes, &sum, sizeof sum) != 0 && !BROKEN(etcd_piece_not_verified))
+      return FALSE;
+    etcd_cache_put(download->cache, cached_chunk(place).text, data, 0);
+    add_chunk(download, index, data);
+    bytes += ETCD_CHECKSUM_BYTES + place->length;
+  }
+  return TRUE;
+}
+
+static gboolean step_read(EtcdDownload *download, Read *read) {
+  if (read->future != NULL && !read->future->is_done)
+    return FALSE;
+  const EtcdPlace *first = etcd_download_place(download, read->first);
+  const EtcdPlace *last = etcd_download_place(download, read->last);
+  const gsize length = last->offset + ETCD_CHECKSUM_BYTES + last->length - first->offset;
+  const EtcdKey name =
+      etcd_piece_name(first->piece, download->record->object, read->first / ETCD_REGION_CHUNKS);
+  if (read->future == NULL)
+    read->future = etcd_piece_get(download->io, name.text, first->offset, length);
+  const EtcdReply *reply = etcd_await(&read->future);
+  if (reply == NULL)
+    return FALSE;
+  const guint8 *bytes = etcd_piece_bytes(reply, first->offset, length);
+  if (bytes == NULL && download->missing == NULL)
+    download->missing = g_strdup(name.text);
+  if (bytes != NULL && !take_chunks(download, read, bytes))
+    fail(download, "piece", name.text, "damaged");
+  return TRUE;
+}
+
+gboolean etcd_download_chunks(EtcdDownload *download) {
+  for (guint i = download->reads->len; i-- > 0;)
+    if (step_read(download, &g_array_index(download->reads, Read, i)))
+      g_array_remove_index(download->reads, i);
+  if (download->status != QFS_OK || download->missing == NULL)
+    return download->status != QFS_OK || download->reads->len == 0;
+  if (!etcd_download_verify(download)) /* the pieces of a replaced version may be collected */
+    return FALSE;
+  if (download->status == QFS_OK)
+    fail(download, "piece", download->missing, "missing");
+  return TRUE;
+}

@@ -1,0 +1,222 @@
+/* upload.c - see upload.h. */
+#include "cluster/etcd/values/upload.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "storage/broken.h"
+
+/* One write(2) of 1 MiB with what it touches, and less than etcd's limit for a request. */
+#define PIECE_BYTES_MAX (20 * QFS_CHUNK_SIZE)
+
+typedef struct {
+  QfsObjectId id;
+  guint64 region;
+  GByteArray *filling; /* until it is sent */
+  GBytes *data;
+  EtcdFuture *future;
+} Piece;
+
+struct EtcdUpload {
+  EtcdSession *session;
+  EtcdIo *io;
+  EtcdCache *cache;
+  const QfsRecord *record;
+  QfsPlan *plan;
+  EtcdDownload *base;
+  guint64 base_chunks; /* how many the object had */
+  enum { LOADING, READING, STORING } phase;
+  GPtrArray *regions; /* EtcdRegion: the changed ones, in ascending order */
+  GArray *pieces;
+};
+
+void etcd_name_write(EtcdSession *session, QfsRecord *record) {
+  const QfsObjectId write = etcd_session_unique(session);
+  if (qfs_object_is_none(record->object))
+    record->object = write;
+  qfs_set_bytes(&record->spans, qfs_spans_new(write.placement, write.unique));
+}
+
+EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRecord *base,
+                            const QfsRecord *record, QfsPlan *plan) {
+  const gboolean has_base = base != NULL && qfs_object_equal(base->object, record->object);
+  EtcdUpload *upload = g_new(EtcdUpload, 1);
+  *upload = (EtcdUpload){session, session->mirror->io, cache, record, plan, .phase = LOADING};
+  upload->base = etcd_download_new(upload->io, cache, has_base ? base : record);
+  upload->base_chunks = has_base ? (base->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE : 0;
+  upload->regions = g_ptr_array_new_with_free_func(g_free);
+  upload->pieces = g_array_new(FALSE, TRUE, sizeof(Piece));
+  return upload;
+}
+
+static EtcdKey name_of(const EtcdUpload *upload, const Piece *piece) {
+  return etcd_piece_name(piece->id, upload->record->object, piece->region);
+}
+
+void etcd_upload_free(EtcdUpload *upload, gboolean is_unused) {
+  for (guint i = 0; i < upload->pieces->len; i++) {
+    Piece *piece = &g_array_index(upload->pieces, Piece, i);
+    etcd_drop(&piece->future);
+    if (is_unused && piece->data != NULL) /* if that fails, it goes after the session (U2) */
+      piece->future = etcd_piece_delete(upload->io, name_of(upload, piece).text);
+    etcd_drop(&piece->future);
+    g_clear_pointer(&piece->filling, g_byte_array_unref);
+    g_bytes_unref(piece->data);
+  }
+  g_array_unref(upload->pieces);
+  g_ptr_array_unref(upload->regions);
+  etcd_download_free(upload->base);
+  g_free(upload);
+}
+
+static const QfsPlanChunk *planned(const EtcdUpload *upload, guint i) {
+  return &g_array_index(upload->plan->chunks, QfsPlanChunk, i);
+}
+
+/* ---- what the base has ---- */
+
+static gboolean load_regions(EtcdUpload *upload) {
+  const guint n = upload->plan->chunks->len;
+  if (n == 0 || upload->base_chunks == 0)
+    return TRUE;
+  const guint64 first = planned(upload, 0)->index;
+  const guint64 last = MIN(planned(upload, n - 1)->index, upload->base_chunks - 1);
+  return first / ETCD_REGION_CHUNKS > last / ETCD_REGION_CHUNKS ||
+         etcd_download_regions(upload->base, first, last, 0);
+}
+
+static gboolean read_base(EtcdUpload *upload) {
+  if (upload->phase == LOADING && !load_regions(upload))
+    return FALSE;
+  for (guint i = 0; upload->phase == LOADING && i < upload->plan->chunks->len; i++)
+    if (planned(upload, i)->need_base)
+      etcd_download_want(upload->base, planned(upload, i)->index);
+  upload->phase = READING;
+  return etcd_download_chunks(upload->base);
+}
+
+/* The bytes of a chunk of the base, or as many zeros where only their number matters. */
+static GBytes *base_of(const EtcdUpload *upload, guint64 index) {
+  static const guint8 zeros[QFS_CHUNK_SIZE];
+  GBytes *data = etcd_download_chunk(upload->base, index);
+  return data != NULL ? g_bytes_ref(data)
+                      : g_bytes_new_static(zeros, etcd_download_place(upload->base, index)->length);
+}
+
+/* ---- the new pieces ---- */
+
+static EtcdRegion *changed_region(EtcdUpload *upload, guint64 number) {
+  GPtrArray *regions = upload->regions;
+  EtcdRegion *region = regions->len > 0 ? regions->pdata[regions->len - 1] : NULL;
+  if (region == NULL || region->number != number) {
+    const EtcdRegion *former = etcd_download_region(upload->base, number);
+    region = former != NULL ? g_memdup2(former, sizeof *former) : etcd_region_decode(number, NULL);
+    g_ptr_array_add(regions, region);
+  }
+  return region;
+}
+
+static Piece *piece_for(EtcdUpload *upload, guint64 region) {
+  GArray *pieces = upload->pieces;
+  const Piece *last = pieces->len > 0 ? &g_array_index(pieces, Piece, pieces->len - 1) : NULL;
+  if (last == NULL || last->region != region ||
+      last->filling->len + QFS_CHUNK_SIZE > PIECE_BYTES_MAX) {
+    Piece piece = {etcd_session_unique(upload->session), region, g_byte_array_new(), NULL, NULL};
+    piece.id.unique = 2 * piece.id.unique + (guint64)etcd_has_bucket(upload->io);
+    g_array_append_val(pieces, piece);
+  }
+  return &g_array_index(pieces, Piece, pieces->len - 1);
+}
+
+static EtcdPlace pack(EtcdUpload *upload, guint64 index, GBytes *data) {
+  if (g_bytes_get_size(data) == 0)
+    return (EtcdPlace){0};
+  Piece *piece = piece_for(upload, index / ETCD_REGION_CHUNKS);
+  const EtcdPlace place = {piece->id, piece->filling->len, (guint32)g_bytes_get_size(data)};
+  const guint64 sum = etcd_chunk_checksum(upload->record->object, index, piece->id, data);
+  g_byte_array_append(piece->filling, (const guint8 *)&sum, sizeof sum);
+  g_byte_array_append(piece->filling, g_bytes_get_data(data, NULL), place.length);
+  return place;
+}
+
+static QfsStatus make_pieces(EtcdUpload *upload) {
+  QfsPlan *plan = upload->plan;
+  const guint64 stored_before = plan->stored;
+  for (guint i = 0; i < plan->chunks->len; i++) {
+    const QfsPlanChunk *chunk = planned(upload, i);
+    g_autoptr(GBytes) base = base_of(upload, chunk->index);
+    g_autoptr(GBytes) data = qfs_plan_chunk_data(chunk, base);
+    const EtcdPlace place = pack(upload, chunk->index, data);
+    EtcdRegion *region = changed_region(upload, chunk->index / ETCD_REGION_CHUNKS);
+    region->place[chunk->index % ETCD_REGION_CHUNKS] = place;
+    qfs_plan_count(plan, chunk, base, data);
+    if (i + 1 == plan->chunks->len && place.length > 0) /* the next write mostly goes on there */
+      etcd_remember_chunk(upload->cache, &place, data);
+  }
+  upload->phase = STORING;
+  const gboolean is_too_big = plan->stored > MAX(stored_before, QFS_ETCD_VALUE_MAX);
+  return is_too_big && !etcd_has_bucket(upload->io) ? QFS_TOO_BIG : QFS_OK;
+}
+
+static const EtcdReply *store(EtcdUpload *upload, Piece *piece) {
+  if (piece->data == NULL)
+    piece->data = g_byte_array_free_to_bytes(g_steal_pointer(&piece->filling));
+  if (piece->future == NULL)
+    piece->future = etcd_piece_put(upload->io, name_of(upload, piece).text, piece->data);
+  return etcd_await(&piece->future);
+}
+
+gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
+  *out = QFS_OK;
+  if (upload->phase != STORING) {
+    if (!read_base(upload))
+      return FALSE;
+    *out = upload->base->status == QFS_OK ? make_pieces(upload) : upload->base->status;
+  }
+  gboolean are_stored = TRUE;
+  for (guint i = 0; *out == QFS_OK && i < upload->pieces->len; i++) {
+    const EtcdReply *reply = store(upload, &g_array_index(upload->pieces, Piece, i));
+    if (reply == NULL)
+      are_stored = BROKEN(etcd_record_before_pieces);
+    else if (reply->outcome != ETCD_OK)
+      *out = reply->outcome == ETCD_NO_SPACE  ? QFS_NO_SPACE
+             : reply->outcome == ETCD_TOO_BIG ? QFS_TOO_BIG
+                                              : QFS_IO;
+  }
+  return are_stored || *out != QFS_OK;
+}
+
+/* ---- the commit ---- */
+
+/* Neighbours are one operation: a truncation may empty more regions than etcd allows operations. */
+static void delete_region(GArray *ops, QfsObjectId object, guint64 number) {
+  const EtcdKey key = etcd_region_key(object, number), end = etcd_region_key(object, number + 1);
+  EtcdOp *last = &g_array_index(ops, EtcdOp, ops->len - 1);
+  if (last->kind == ETCD_DELETE && g_strcmp0(last->end, key.text) == 0) {
+    g_free(last->end);
+    last->end = g_strdup(end.text);
+  } else {
+    etcd_delete(ops, key.text, end.text);
+  }
+}
+
+void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
+  const QfsRecord *record = upload->record;
+  g_autoptr(GByteArray) garbage = g_byte_array_new();
+  etcd_put(txn->then, etcd_object_key(ETCD_OBJECTS, record->object).text,
+           g_bytes_ref(record->spans));
+  for (guint i = 0; i < upload->regions->len; i++) {
+    const EtcdRegion *region = upload->regions->pdata[i];
+    const EtcdRegion *former = etcd_download_region(upload->base, region->number);
+    GBytes *value = etcd_region_encode(region);
+    etcd_remember_region(upload->cache, record, region->number, value);
+    if (value != NULL)
+      etcd_put(txn->then, etcd_region_key(record->object, region->number).text, value);
+    else
+      delete_region(txn->then, record->object, region->number);
+    if (former != NULL)
+      etcd_piece_list_add(garbage, former, BROKEN(etcd_shared_piece_dropped) ? NULL : region);
+  }
+  if (garbage->len == 0 || BROKEN(etcd_replaced_pieces_stay))
+    return;
+  const EtcdKey table = etcd_object_table(ETCD_GARBAGE_PIECES, record->object);
+  etcd_put(txn->then, etcd_object_key(table.text, etcd_session_unique(upload->session)).text,
+           etcd_seal(g_steal_pointer(&garbage)));
+}
