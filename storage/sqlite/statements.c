@@ -34,19 +34,20 @@
   " FROM chunk WHERE (seq, object_placement, object_unique, idx, version) > (?1, ?2, ?3, ?4, ?5)"  \
   " ORDER BY seq, object_placement, object_unique, idx, version"
 
-/* Gives a row if the index's first entry on one side of a key has another key than its row. */
-#define ENTRY_DIFFERS(table, key, wanted, side, order, in_index, in_row)                           \
-  "SELECT 1 FROM (SELECT rowid AS id, " key " FROM " table " WHERE (" key ") " side " (" wanted    \
-  ")"                                                                                              \
-  " ORDER BY " order " LIMIT 1) AS i LEFT JOIN " table " AS r NOT INDEXED ON r.rowid = i.id"       \
-  " WHERE (" in_index ") IS NOT (" in_row ")"
-#define RECORD_ENTRY_DIFFERS(side, way)                                                            \
-  ENTRY_DIFFERS("record", "dir, name", "?1, ?2", side, "2" way ", 3" way, "i.dir, i.name",         \
-                "r.dir, r.name")
-#define CHUNK_KEY(of) of "object_placement, " of "object_unique, " of "idx, " of "version"
-#define CHUNK_ENTRY_DIFFERS(side, way)                                                             \
-  ENTRY_DIFFERS("chunk", CHUNK_KEY(""), "?1, ?2, ?3, ?4", side,                                    \
-                "2" way ", 3" way ", 4" way ", 5" way, CHUNK_KEY("i."), CHUNK_KEY("r."))
+/* True if the index's first entry on one side of a key has another key than its row; NULL if there
+ * is no such entry. `key(of, way)` lists the columns. A join would cost a temporary table. */
+/* clang-format off */
+#define ENTRY_DIFFERS(table, key, wanted, side, way) \
+  "(SELECT (" key("i.", "") ") IS NOT (SELECT " key("r.", "") " FROM " table " AS r NOT INDEXED" \
+  " WHERE r.rowid = i.rowid) FROM " table " AS i WHERE (" key("i.", "") ") " side " (" wanted ")" \
+  " ORDER BY " key("i.", way) " LIMIT 1)"
+#define INDEX_CHECK(table, key, wanted) \
+  "SELECT 1 WHERE " ENTRY_DIFFERS(table, key, wanted, "<=", " DESC") \
+  " OR " ENTRY_DIFFERS(table, key, wanted, ">", "")
+#define RECORD_KEY(of, way) of "dir" way ", " of "name" way
+#define CHUNK_KEY(of, way) \
+  of "object_placement" way ", " of "object_unique" way ", " of "idx" way ", " of "version" way
+/* clang-format on */
 
 const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_BEGIN_READ] = "BEGIN DEFERRED",
@@ -69,8 +70,7 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_VIEW_UNSETTLED_CLEAR] = "DELETE FROM view_unsettled",
 
     [QFS_SQL_RECORD_GET] = "SELECT " BODY " FROM record WHERE dir = ?1 AND name = ?2",
-    [QFS_SQL_RECORD_INDEX_CHECK] =
-        RECORD_ENTRY_DIFFERS("<=", " DESC") " UNION ALL " RECORD_ENTRY_DIFFERS(">", ""),
+    [QFS_SQL_RECORD_INDEX_CHECK] = INDEX_CHECK("record", RECORD_KEY, "?1, ?2"),
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_KIND] =
         "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
@@ -118,8 +118,7 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                           " UNION ALL "
                           "SELECT * FROM (SELECT " CHUNK_HEAD ", NULL FROM chunk WHERE " CHUNK_IS
                           " AND idx = ?3 AND version > ?4 ORDER BY version LIMIT 1)",
-    [QFS_SQL_CHUNK_INDEX_CHECK] =
-        CHUNK_ENTRY_DIFFERS("<=", " DESC") " UNION ALL " CHUNK_ENTRY_DIFFERS(">", ""),
+    [QFS_SQL_CHUNK_INDEX_CHECK] = INDEX_CHECK("chunk", CHUNK_KEY, "?1, ?2, ?3, ?4"),
     [QFS_SQL_CHUNK_TRIM] =
         "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 RETURNING " CHUNK_PLACE,
     [QFS_SQL_CHUNK_REMOVE] =
