@@ -200,6 +200,28 @@ mount_store timeout=30000 || exit 1
 is "$(stat -c %Y "$mnt/t3") $(date -d "$(stat -c %y "$mnt/t1")" '+%F %T')" "$changed 2001-02-03 04:05:06" \
   "a directory's times stay its own when another one takes its name"
 
+# Prints how each round ended: the results of both moves, and how many of the two files can be reached.
+move_into_each_other() {
+  python3 - "$mnt/crossed" <<'END'
+import concurrent.futures, os, sys, threading
+def move(top, name, into):
+    both_ready.wait()
+    os.rename(name, name, src_dir_fd=top, dst_dir_fd=into)
+both_ready = threading.Barrier(2)
+with concurrent.futures.ThreadPoolExecutor(2) as pool:
+    for number in range(20):
+        path = f"{sys.argv[1]}/{number}"
+        for name in "ab":
+            os.makedirs(f"{path}/{name}")
+            open(f"{path}/{name}/file", "w").close()
+        top, a, b = (os.open(f"{path}/{name}", os.O_RDONLY) for name in ".ab")
+        moves = [pool.submit(move, top, "a", b), pool.submit(move, top, "b", a)]
+        results = sorted(one.exception().strerror if one.exception() else "moved" for one in moves)
+        print(*results, sum(len(files) for _, _, files in os.walk(path)), sep=", ")
+END
+}
+is "$(move_into_each_other 2>&1 | sort -u)" "Invalid argument, moved, 2" "of two directories that are moved into each other, one is refused"
+
 mkdir "$mnt/nested"
 is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" 8 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
 nested=$(find "$mnt/nested" | sort)

@@ -250,7 +250,44 @@ static void test_given_once(void) {
   hand_free(hand);
 }
 
+/* What a file handle asks after another mount. Returns the status. */
+static QfsStatus get_by_number(Hand *hand, guint64 number) {
+  hand_kill(hand);
+  g_assert_true(hand_start(hand));
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
+  request->number = number;
+  hand_submit(hand, request);
+  while (!hand_is_answered(request))
+    hand_run(hand, 1000);
+  const QfsStatus status = request->status;
+  g_assert_true(status != QFS_OK || request->record->number == number);
+  qfs_request_free(request);
+  return status;
+}
+
+static void test_found_by_number(void) {
+  /* A number leads to its file under each of its names, and not to the next file of that name. */
+  Hand *hand = hand_new(5, 3);
+  const guint64 directory = make_any(hand, "a");
+  g_autofree char *moved = qfs_key_in(directory, "moved");
+  g_assert_cmpint(hand_put(hand, "file", "value"), ==, QFS_OK);
+  const guint64 file = hand_number_at(hand, "file");
+  g_assert_cmpint(get_by_number(hand, file), ==, QFS_OK);
+  g_assert_cmpint(hand_rename(hand, "file", moved), ==, QFS_OK);
+  g_assert_cmpint(hand_rename(hand, "a", "b"), ==, QFS_OK);
+  g_assert_cmpint(get_by_number(hand, directory), ==, QFS_OK);
+  g_assert_cmpint(get_by_number(hand, file), ==, QFS_OK);
+  g_assert_cmpint(hand_link(hand, moved, "file"), ==, QFS_OK);
+  g_assert_cmpint(hand_remove(hand, moved), ==, QFS_OK);
+  g_assert_cmpint(get_by_number(hand, file), ==, QFS_OK);
+  g_assert_cmpint(hand_remove(hand, "file"), ==, QFS_OK);
+  g_assert_cmpint(hand_put(hand, "file", "another"), ==, QFS_OK);
+  g_assert_cmpint(get_by_number(hand, file), ==, QFS_NOT_FOUND);
+  hand_free(hand);
+}
+
 void directed_directories_add(void) {
+  g_test_add_func("/directories/found-by-number", test_found_by_number);
   g_test_add_func("/directories/moved-below-itself", test_below_itself);
   g_test_add_func("/directories/moved-into-each-other", test_into_each_other);
   g_test_add_func("/directories/moved-into-one-that-moves", test_into_one_that_moves);

@@ -294,7 +294,30 @@ static void test_read_overtaken(void) {
   hand_free(hand);
 }
 
+static void test_closing(void) {
+  /* A put was sent, and needs a node that was given up for its disk. The store closes, so that node
+   * will not catch up: the put ends at its deadline. */
+  Hand *hand = hand_new(3, 3);
+  hand_stall(hand, 1, 30 * HAND_SECOND);
+  g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
+  hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(1));
+  hand_lose(hand, 2, HAND_TYPE(APPLY));
+  QfsRequest *request = hand_put_request("key", "new");
+  hand_submit(hand, request);
+  hand_run(hand, 100 * MS);
+  hand_take_away(hand, 2);
+  hand_run(hand, 5 * HAND_SECOND);
+  g_assert_false(hand_is_answered(request));
+  qfs_coordinator_shutdown(hand->coordinator);
+  hand_run(hand, 3 * HAND_SECOND);
+  g_assert_true(hand_is_answered(request));
+  g_assert_cmpint(request->status, ==, QFS_UNKNOWN);
+  qfs_request_free(request);
+  hand_free(hand);
+}
+
 void directed_slow_add(void) {
+  g_test_add_func("/slow/given-up-and-the-store-closes", test_closing);
   g_test_add_func("/slow/read-that-a-put-overtakes", test_read_overtaken);
   g_test_add_func("/slow/each-disk-in-turn", test_each_in_turn);
   g_test_add_func("/slow/two-of-three-owners", test_two);

@@ -450,7 +450,37 @@ static void test_fewer_nodes(void) {
   hand_free(hand);
 }
 
+static gboolean is_sole_member(Hand *hand, gconstpointer node) {
+  const guint number = GPOINTER_TO_UINT(node);
+  return hand_meta(hand, number).view.in_sync == QFS_NODE_BIT(number);
+}
+
+static void test_degraded_start_cut_off(void) {
+  /* Node 3 has left the in-sync set, and node 1 is lost. A degraded start makes node 2 the only
+   * member, and is killed. The next start meets the same nodes, and needs no others. */
+  Hand *hand = hand_new(3, 2);
+  g_autofree char *before = hand_key(hand, "before", NODES(1, 3));
+  g_autofree char *after = hand_key(hand, "after", NODES(1, 3));
+  g_assert_cmpint(hand_put(hand, before, "at 1 and 3"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(3));
+  hand_take_away(hand, 3);
+  g_assert_cmpint(hand_put(hand, after, "at 1 and 2"), ==, QFS_OK);
+  hand_kill(hand);
+  hand->away = NODES(1);
+  hand_lose(hand, 3, HAND_TYPE(SCAN_RECORDS));
+  hand_begin(hand);
+  hand_run_until(hand, is_sole_member, GUINT_TO_POINTER(2));
+  hand_kill(hand);
+  hand_lose(hand, 3, 0);
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, NODES(2, 3));
+  hand_assert_value(hand, before, "at 1 and 3");
+  hand_assert_value(hand, after, "at 1 and 2");
+  hand_free(hand);
+}
+
 void directed_starts_add(void) {
+  g_test_add_func("/starts/degraded-start-that-is-cut-off", test_degraded_start_cut_off);
   g_test_add_func("/starts/what-is-found-is-completed-first", test_found_is_completed);
   g_test_add_func("/starts/marks-follow-who-returns", test_marks_follow);
   g_test_add_func("/starts/marks-precede-the-view", test_unseen_view);

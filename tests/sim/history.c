@@ -241,7 +241,8 @@ static SimOutcome outcome_of(const QfsRequest *request) {
 }
 
 void sim_history_acked(SimKey *key, const SimOp *op, const QfsRecord *record) {
-  if (sim_record_order(record, key->acked) <= 0)
+  /* A delete that is repeated may meet its tombstone half collected. That is no new version. */
+  if (sim_record_order(record, key->acked) <= 0 || sim_is_leftover(key, record))
     return;
   qfs_record_unref(key->acked);
   key->acked = qfs_record_ref(record);

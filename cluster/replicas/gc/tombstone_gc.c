@@ -53,7 +53,7 @@ void qfs_tombstone_gc_stop(QfsCoordinator *c) {
 /* ---- when ---- */
 
 static gboolean intents_are_left(const QfsCoordinator *c) {
-  return c->intents_leaving > 0 || qfs_garbage_has_intents(c);
+  return c->intents_leaving > 0 || qfs_garbage_has_intent(c, QFS_ANY_INTENT);
 }
 
 typedef enum {

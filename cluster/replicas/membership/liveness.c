@@ -8,7 +8,7 @@
  *      counts as present: what the others can't do alone waits for it.
  *  L3. Deadlines stand still while those who are present would do and one of them waits for its
  *      disk. Who was given up would not do while somebody is silent from whom it has to learn what
- *      it missed.
+ *      it missed, nor while the store closes: no node catches up then.
  *  L4. So do those of requests that wait for others of this mount, as for the lock of a key, while
  *      those who are present would do: however long that takes, no node is away.
  * Whoever was given up is greeted anew again and again, and catches up.
@@ -250,6 +250,8 @@ static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
     if (qfs_set_has(seen.outside, i) && !BROKEN(outsiders_learn_from_nobody) &&
         (qfs_catchup_sources(c, &c->peer[i]) & ~seen.present) != 0)
       seen.outside &= ~QFS_NODE_BIT(i);
+  if (c->closing && !BROKEN(outsiders_awaited_while_closing))
+    seen.outside = 0;
   return seen;
 }
 

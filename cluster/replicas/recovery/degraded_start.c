@@ -90,12 +90,12 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
   gboolean helped = c->serving && !qfs_recovery_somebody_unseen(c) && qfs_catchup_may_complete(c);
   if (BROKEN(unite_never) || helped || !qfs_view_allows(c, members | stragglers(c)))
     return FALSE;
-  QfsNodeSet missing = missing_nodes(c);
-  const guint replicas = qfs_replicas(c), members_then = qfs_set_size(c->view.in_sync);
+  const QfsNodeSet missing = missing_nodes(c);
+  const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
+  const gboolean has_member =
+      BROKEN(former_members_awaited) ? recent < qfs_set_size(c->view.in_sync) : members != 0;
   return qfs_is_given_up(c, missing) || /* U4 */
-         (qfs_set_size(missing & recent_members(c)) <
-              MIN(qfs_write_quorum(replicas), members_then) &&
-          qfs_set_size(missing) < replicas);
+         (has_member && recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
 }
 
 gboolean qfs_degraded_start_has_all(const QfsCoordinator *c) {

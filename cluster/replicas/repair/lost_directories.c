@@ -9,6 +9,7 @@
  * in it (QFS_CREATE_NOT_EMPTY): what users remove meanwhile comes before that, or after.
  */
 #include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
 
 #include <sys/stat.h>
 
@@ -91,7 +92,7 @@ static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer da
 }
 
 static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
-  if (status == QFS_OK && record == NULL)
+  if (status == QFS_OK && record == NULL && !BROKEN(orphans_stay_lost))
     make(c, data, g_strdup(LOST_AND_FOUND), 0, 0, place_made);
   else
     over(c, data, status);

@@ -175,17 +175,12 @@ void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
   ((Garbage *)g_queue_peek_tail(&c->chunks.garbage))->intent = id;
 }
 
-gboolean qfs_garbage_has_intents(const QfsCoordinator *c) {
-  for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
-    if (((const Garbage *)link->data)->intent != 0)
-      return TRUE;
-  return FALSE;
-}
-
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
-  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
-    if (((const Garbage *)link->data)->intent == id)
+  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+    const guint64 intent = ((const Garbage *)link->data)->intent;
+    if (intent != 0 && (id == QFS_ANY_INTENT || id == intent))
       return TRUE;
+  }
   return FALSE;
 }
 

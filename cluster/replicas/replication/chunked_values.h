@@ -33,8 +33,8 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
  * holders. */
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);
 void qfs_garbage_collect(QfsCoordinator *c);
-gboolean qfs_garbage_has_intents(const QfsCoordinator *c);
-/* The removal of this intent is queued, and was not sent yet. */
+#define QFS_ANY_INTENT 0
+/* The removal of the intent `id`, or of QFS_ANY_INTENT, is queued and was not sent yet. */
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id);
 gboolean qfs_garbage_waits(const QfsCoordinator *c); /* for a round to begin, not for a pin */
 void qfs_garbage_round(QfsCoordinator *c);           /* a round of settling begins */

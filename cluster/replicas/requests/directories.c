@@ -66,7 +66,9 @@ static gboolean is_wanted(const Search *search, const QfsRecord *record) {
   if (search->number == QFS_ROOT_NUMBER)
     return TRUE;
   return qfs_record_exists(record) && record->number == search->number &&
-         !qfs_record_is_link(record) && (search->is_any || record->kind == QFS_KIND_DIRECTORY);
+         !qfs_record_is_link(record) &&
+         ((search->is_any && !BROKEN(files_not_found_by_number)) ||
+          record->kind == QFS_KIND_DIRECTORY);
 }
 
 static void next_key(QfsCoordinator *c, Search *search);
