@@ -21,6 +21,16 @@ passes "listed again, $files files cost a handful of requests ($requests)" test 
 is "$(cat "$work/second")" "$(cat "$work/first")" "and the list is the same"
 has "$(grep ' f1$' "$work/second")" "+ " "with the mark of an access list"
 
+# Writers that follow one another do not count as watchers of the file, for whom each `>` costs a request (fs/ops/ops_open.c).
+getattrs() { awk '/^quorumfs_fuse_requests_total.*"getattr"/ { print $2 }' "$mnt/.quorumfs/metrics"; }
+before=$(getattrs)
+echo 0 >"$mnt/rewritten" && echo 0 >"$mnt/rewritten"
+for writer in 1 2 3; do
+  (test -s "$mnt/rewritten" && for ((i = 0; i < 100; i++)); do echo "$writer" >"$mnt/rewritten"; done)
+done
+requests=$(($(getattrs) - before))
+passes "300 puts of three processes ask for attributes a few times ($requests)" test "$requests" -lt 60
+
 # Whatever changes is told; then it is compared with what the kernel learns when it knew nothing.
 cd "$dir" || exit 1
 printf 'more' >>f2
