@@ -13,8 +13,9 @@ fs_lib = static_library('fs',
   'kernel/coherence.c', 'kernel/walks.c', 'kernel/moves.c', 'kernel/following.c', 'kernel/foreign.c', 'ops/ops_lock.c', 'ops/ops_flush.c',
   'ops/ops_space.c', 'util/xattrs.c', 'util/acl.c', 'kernel/permits.c', 'ops/xattr_stored.c',
   'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'control/counters.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',
-  options_src,
   'util/copy_message.c', 'control/control_copy.c', 'ops/ops_copy.c',
+  options_src, 'util/failure.c',
+  'control/status_shared.c', 'control/status_values.c', 'control/verdict_shared.c',
   c_args: fuse_args, dependencies: [cluster_dep, fuse_dep, json_dep, math_dep], include_directories: root_inc)
 fs_dep = declare_dependency(link_with: fs_lib, include_directories: root_inc,
   dependencies: [cluster_dep, fuse_dep, json_dep, math_dep])

@@ -1,7 +1,9 @@
 #include "fs/cli/cli.h"
 
+#include "fs/control/control.h"
 #include "fs/mount/mountpoint.h"
 #include "fs/mount/remount.h"
+#include "fs/util/failure.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
@@ -344,6 +346,30 @@ JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error
     return json_node_get_object(node);
   g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "status.json is not an object");
   return NULL;
+}
+
+gboolean cli_is_shared(const char *path) {
+  g_autoptr(QfsMount) mount = cli_mount_of(path);
+  if (mount == NULL) { /* only then: following links may wait for a store that does not answer */
+    g_autofree char *real = qfs_mountpoint_resolve(path);
+    mount = cli_mount_of(real);
+  }
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = mount != NULL ? cli_read_status(mount->path, parser, NULL) : NULL;
+  return status != NULL && json_object_has_member(status, "members");
+}
+
+gboolean cli_lacks_replicas(const char *command, const char *root) {
+  if (!cli_is_shared(root))
+    return FALSE;
+  cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_REPLICAS "; 'quorumfs status' shows its members",
+           command);
+  return TRUE;
+}
+
+const char *cli_explain(const char *path, int error) {
+  const char *shared = qfs_failure_explain_shared(error);
+  return shared != NULL && cli_is_shared(path) ? shared : qfs_control_explain(error);
 }
 
 gboolean cli_read_nodes(const char *root, guint *out_nodes) {

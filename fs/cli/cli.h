@@ -53,6 +53,7 @@ typedef enum {
   CLI_CODE_TOO_LARGE,
   CLI_CODE_OVERFLOW,
   CLI_CODE_IO,
+  CLI_CODE_UNSUPPORTED, /* by the engine of this store */
 } CliCode;
 CliCode cli_code(int error); /* of an errno */
 
@@ -142,11 +143,18 @@ typedef struct CliRun CliRun;
 struct CliRun {
   const char *command;
   const char *running, *waits_for, *percent; /* members of status.json; percent may be NULL */
+  gboolean needs_replicas;
   /* prints the result; exit status */
   int (*over)(const CliRun *run, JsonObject *status, gpointer data);
 };
 /* Asks for it and waits until it is over, or can't go on now; exit status. */
 int cli_run(const char *path, const CliRun *run, gpointer data);
+/* Does `path` lie in a mount over etcd? */
+gboolean cli_is_shared(const char *path);
+/* TRUE: the store at `root` has no replicas of its own, and an error was printed. */
+gboolean cli_lacks_replicas(const char *command, const char *root);
+/* What `error` (an errno) means in the store of `path`; static. NULL: it speaks for itself. */
+const char *cli_explain(const char *path, int error);
 /* The number of nodes, from status.json. FALSE: it can't be had. */
 gboolean cli_read_nodes(const char *root, guint *out_nodes);
 

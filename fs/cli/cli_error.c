@@ -24,6 +24,7 @@ static const char *const words[] = {
     [CLI_CODE_TOO_LARGE] = "too-large",
     [CLI_CODE_OVERFLOW] = "overflow",
     [CLI_CODE_IO] = "io-error",
+    [CLI_CODE_UNSUPPORTED] = "unsupported",
 };
 
 static gboolean as_json;

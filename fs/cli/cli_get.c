@@ -18,12 +18,12 @@
 enum { GET_NONE = 1, GET_ERROR = 2 };
 
 static int failed(const char *path, int error) {
-  const char *explanation = qfs_control_explain(error);
+  const char *explanation = cli_explain(path, error);
   if (error == EINVAL || error == ENXIO) { /* of a pipe, a device; of a socket */
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
     return GET_ERROR;
   }
-  if (error == EHOSTDOWN)
+  if (error == EHOSTDOWN && !cli_is_shared(path))
     explanation = "no replica that certainly has the newest version is up";
   else if (error == ENODATA)
     explanation = "it was made just now, and has no value yet";

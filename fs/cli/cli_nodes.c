@@ -134,7 +134,8 @@ int cli_nodes(int argc, char **argv) {
   g_autofree char *root = NULL;
   if (path == NULL)
     return CLI_USAGE;
-  if (!cli_answers("nodes", path) || !cli_find_mount(path, TRUE, &root, NULL))
+  if (!cli_answers("nodes", path) || !cli_find_mount(path, TRUE, &root, NULL) ||
+      cli_lacks_replicas("nodes", root))
     return CLI_FAILED;
   return count == 3 ? set_state(root, arguments[1], arguments[2], json) : print_nodes(root, json);
 }

@@ -69,7 +69,7 @@ int cli_partition(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   g_autofree char *root = NULL;
-  if (!cli_find_mount(arguments[0], TRUE, &root, NULL))
+  if (!cli_find_mount(arguments[0], TRUE, &root, NULL) || cli_lacks_replicas("partition", root))
     return CLI_FAILED;
   if (arguments[1] == NULL)
     return print_groups(root, json);

@@ -27,7 +27,7 @@ static int refused(const char *path, int error) {
       path, error,
       error == EPERM
           ? "timestamps so near the last one are for the user who mounted the store, and root"
-          : qfs_control_explain(error));
+          : cli_explain(path, error));
 }
 
 static gboolean write_all(int fd, const char *data, gsize len) {
@@ -57,7 +57,7 @@ static int copy_value(const char *path, int to) {
       return CLI_FAILED;
     }
     if (!write_all(to, buffer, (gsize)got))
-      return failed(path, errno, qfs_control_explain(errno));
+      return failed(path, errno, cli_explain(path, errno));
   }
 }
 
@@ -122,7 +122,7 @@ static int talk(const CliChange *change, int fd, const char *header) {
     got = pread(fd, answer, sizeof answer - 1, 0);
   while (got < 0 && errno == EINTR);
   if (got < 0)
-    return failed(path, errno, qfs_control_explain(errno));
+    return failed(path, errno, cli_explain(path, errno));
   answer[got] = '\0';
   return print_answer(change, answer);
 }
@@ -171,7 +171,7 @@ int cli_rpc(const CliChange *change) {
   if (!look_up_parents(root, key, creates)) {
     int error = errno;
     close(fd);
-    return failed(path, error, qfs_control_explain(error));
+    return failed(path, error, cli_explain(path, error));
   }
   g_autofree char *header = make_header(change, key);
   int status = talk(change, fd, header);

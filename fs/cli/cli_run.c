@@ -65,7 +65,8 @@ static gboolean look(const char *root, const CliRun *run, gint64 began_us, gint6
 
 int cli_run(const char *path, const CliRun *run, gpointer data) {
   g_autofree char *root = NULL;
-  if (!cli_find_mount(path, TRUE, &root, NULL))
+  if (!cli_find_mount(path, TRUE, &root, NULL) ||
+      (run->needs_replicas && cli_lacks_replicas(run->command, root)))
     return CLI_FAILED;
   const int error = cli_write_control(root, run->command, "now");
   if (error != 0) {

@@ -57,6 +57,7 @@ static int run(int argc, char **argv, const char *command, const char *summary) 
                         .running = "scrub_wanted",
                         .waits_for = "scrub_waits_for",
                         .percent = "scrub_progress_percent",
+                        .needs_replicas = TRUE,
                         .over = print_result};
   return cli_run(arguments[0], &scrub, &json);
 }

@@ -280,6 +280,39 @@ static void add_nodes(GPtrArray *lines, const TopView *view) {
   }
 }
 
+/* ---- a store in etcd ---- */
+
+static void add_etcd(GPtrArray *lines, const TopView *view) {
+  JsonObject *status = view->now;
+  const gint64 bytes = number(status, "db_bytes"), quota = number(status, "quota_bytes");
+  g_autofree char *reads = duration(number(status, "read_us")),
+                  *writes = duration(number(status, "write_us"));
+  g_autofree char *size = quota > 0
+                              ? g_strdup_printf("%d%% of its quota", (int)(bytes * 100 / quota))
+                              : g_format_size_full((guint64)bytes, G_FORMAT_SIZE_IEC_UNITS);
+  add(lines, view->width, TOP_PLAIN, "etcd: reads in %s, writes in %s, uses %s; lease %.1f s",
+      reads, writes, size, (double)number(status, "lease_left_ms") / 1e3);
+}
+
+static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
+  JsonArray *members = array(view->now, "members"), *hosts = array(view->now, "hosts");
+  add(lines, view->width, TOP_HEADER, "%-11s  %12s  %s", "state", "answers in", "member");
+  for (guint i = 0; i < json_array_get_length(members); i++) {
+    JsonObject *member = json_array_get_object_element(members, i);
+    const gboolean up = text(member, "fault") == NULL;
+    g_autofree char *time = duration(up ? number(member, "answer_us") : -1);
+    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING, "%-11s  %12s  %s", text(member, "state"),
+        time, text(member, "endpoint"));
+  }
+  add(lines, view->width, TOP_HEADER, "read leases  locked files  host");
+  for (guint i = 0; i < json_array_get_length(hosts); i++) {
+    JsonObject *host = json_array_get_object_element(hosts, i);
+    add(lines, view->width,
+        json_object_get_boolean_member(host, "awaited") ? TOP_WARNING : TOP_PLAIN, "%11d  %12d  %s",
+        (int)number(host, "read_leases"), (int)number(host, "locked_files"), text(host, "name"));
+  }
+}
+
 /* ---- keys ---- */
 
 static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint space) {
@@ -335,7 +368,8 @@ static void add_help(GPtrArray *lines, guint width) {
 GPtrArray *top_frame_new(const TopView *view) {
   GPtrArray *lines = lines_new();
   add_head(lines, view);
-  add_work(lines, view);
+  const gboolean is_shared = array(view->now, "members") != NULL;
+  (is_shared ? add_etcd : add_work)(lines, view);
   add(lines, view->width, TOP_PLAIN, "%s", "");
   const guint first = lines->len;
   if (view->help) {
@@ -343,7 +377,7 @@ GPtrArray *top_frame_new(const TopView *view) {
   } else {
     add_operations(lines, view);
     add(lines, view->width, TOP_PLAIN, "%s", "");
-    add_nodes(lines, view);
+    (is_shared ? add_members_and_hosts : add_nodes)(lines, view);
     const gboolean beside = view->width >= BESIDE_WIDTH;
     const guint above = beside ? first + 1 : lines->len + 2; /* lines that the keys cannot have */
     const guint space = view->height == 0      ? TOP_KEYS_PLAIN

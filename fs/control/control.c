@@ -5,6 +5,7 @@
 #include "fs/control/control_copy.h"
 #include "fs/control/control_verdict.h"
 #include "fs/util/errno_map.h"
+#include "fs/util/failure.h"
 #include "fs/util/log.h"
 #include "fs/util/printable.h"
 
@@ -359,6 +360,8 @@ char **qfs_control_list(QfsControl *control, const char *path) {
 /* Directories may hide the names of damaged files, and why a node failed may name a key. */
 static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
+  if (status->shared != NULL)
+    g_clear_pointer(&status->shared->last_fault, g_free);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     QfsNodeStatus *node = &status->node[i];
     g_autofree char *reason = g_steal_pointer(&node->reason),
@@ -368,7 +371,20 @@ static void hide_names(QfsEngineStatus *status) {
   }
 }
 
+/* A shared store has no nodes, so nodes/ is empty. */
+static gboolean applies(QfsControl *control, Entry entry) {
+  return !qfs_engine_is_shared(control->engine) ||
+         (entry != ENTRY_SCRUB && entry != ENTRY_REPAIR && entry != ENTRY_PARTITION);
+}
+
+static int refuse_as_shared(const char *path) {
+  g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, ".quorumfs/%s: " QFS_NO_REPLICAS, path);
+  return EOPNOTSUPP;
+}
+
 static char *make_text(QfsControl *control, Entry entry, guint node, gboolean trusted) {
+  if (!applies(control, entry))
+    return g_strdup(QFS_NO_REPLICAS "\n");
   if (entry == ENTRY_LAST_ERROR) {
     gint64 at_us;
     g_autofree char *fault = qfs_log_last_fault(&at_us);
@@ -459,6 +475,8 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
     *out_errno = EACCES;
   else if (entry == ENTRY_RPC && (flags & O_ACCMODE) != O_RDWR)
     *out_errno = EINVAL;
+  else if (writer && !applies(control, entry))
+    *out_errno = refuse_as_shared(path);
   else if (writer && is_fault(entry, &fault) && !control_faults_allowed(control, path))
     *out_errno = EPERM;
   else {

@@ -208,19 +208,10 @@ static void nodes(GString *out, const QfsEngineStatus *status) {
   }
 }
 
-char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
-  GString *out = g_string_new(NULL);
-  header(out, "build_info", "gauge", "1, with the version of the daemon.");
-  sample(out, "build_info", "{version=\"" QFS_VERSION "\"}", 1);
+static void replicas(GString *out, const QfsControl *control, const QfsEngineStatus *status) {
   single(out, "nodes", "gauge", status->nodes, "Nodes of the store.");
   single(out, "replicas", "gauge", status->replicas, "Replicas of each key.");
   single(out, "write_quorum", "gauge", status->write_quorum, "Replicas that acknowledge a write.");
-  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
-  single(out, "health", "gauge", verdict->health,
-         "What 'quorumfs status' exits with. 0: healthy, 1: degraded, 2: all files or some cannot "
-         "be written.");
-  single(out, "quorum", "gauge", status->quorum ? 1 : 0,
-         "1: enough nodes are up for writes, which also need room.");
   single(out, "recovering", "gauge", status->recovering ? 1 : 0, "1: the start is not finished.");
   single(out, "epoch", "gauge", status->epoch, "Number of the current epoch.");
   single(out, "value_bytes", "gauge", status->value_bytes,
@@ -241,13 +232,90 @@ char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
   single(
       out, "scrub_period_seconds", "gauge", control->engine->config.scrub_period_s,
       "How often all replicas are to be compared, by the option scrub_period; 0: only by command.");
+  messages(out, &status->count);
+  nodes(out, status);
+}
+
+/* ---- of a store in etcd ---- */
+
+static void members(GString *out, GArray *all) {
+  static const struct {
+    const char *name, *help;
+    void (*print)(GString *out, const char *name, const char *labels, guint64 value);
+  } gauges[] = {
+      {"etcd_member_up", "1: the member serves this host.", sample},
+      {"etcd_member_leader", "1: the member is the leader.", sample},
+      {"etcd_member_answer_seconds", "Time that the member took to tell its status.", seconds},
+  };
+  for (guint g = 0; g < G_N_ELEMENTS(gauges); g++) {
+    header(out, gauges[g].name, "gauge", gauges[g].help);
+    for (guint i = 0; i < all->len; i++) {
+      const QfsMemberStatus *member = &g_array_index(all, QfsMemberStatus, i);
+      const gboolean is_up = member->fault == NULL;
+      const guint64 values[G_N_ELEMENTS(gauges)] = {is_up, is_up && member->is_leader,
+                                                    member->answer_us};
+      g_autofree char *labels = g_strdup_printf("{endpoint=\"%s\"}", member->endpoint);
+      gauges[g].print(out, gauges[g].name, labels, values[g]);
+    }
+  }
+}
+
+static void etcd(GString *out, const QfsSharedStatus *shared) {
+  members(out, shared->members);
+  header(out, "etcd_request_seconds", "gauge", "Usual time of a request to etcd.");
+  seconds(out, "etcd_request_seconds", "{kind=\"read\"}", shared->read_us);
+  seconds(out, "etcd_request_seconds", "{kind=\"write\"}", shared->write_us);
+  header(out, "lease_left_seconds", "gauge", "Rest of this host's lease; 0: it has no session.");
+  seconds(out, "lease_left_seconds", "", (guint64)MAX(shared->lease_left_ms, 0) * 1000);
+  single(out, "etcd_revision", "gauge", shared->revision,
+         "The revision of etcd that this host has seen.");
+  single(out, "etcd_database_bytes", "gauge", shared->db_bytes,
+         "Size of etcd's database; the quota limits it.");
+  single(out, "etcd_database_used_bytes", "gauge", shared->db_used_bytes,
+         "The same without free pages.");
+  single(out, "etcd_quota_bytes", "gauge", shared->quota_bytes, "etcd's quota; 0: not known.");
+  single(out, "etcd_full", "gauge", shared->is_full != FALSE,
+         "1: etcd has raised its NOSPACE alarm.");
+  single(out, "hosts", "gauge", shared->hosts->len, "Mounts of the store, with this one.");
+  single(out, "lost_locks", "gauge", shared->lost_locks,
+         "Files whose locks this host has lost; it cannot write meanwhile.");
+  single(out, "bucket_failing", "gauge", shared->bucket_fault != NULL,
+         "1: the last request to the object store failed.");
+  single(out, "etcd_requests_total", "counter", shared->requests,
+         "Transactions and ranges sent to etcd.");
+  single(out, "bucket_requests_total", "counter", shared->bucket_requests,
+         "Requests to the object store.");
+  single(out, "conflicts_total", "counter", shared->conflicts,
+         "Transactions that were repeated because another one came first.");
+  single(out, "failovers_total", "counter", shared->failovers,
+         "Changes to another member of etcd.");
+  single(out, "sessions_total", "counter", shared->sessions,
+         "Sessions of this host; each but the first follows a lost lease.");
+  single(out, "pieces_collected_total", "counter", shared->pieces_collected,
+         "Unused pieces of long values that this host deleted.");
+  single(out, "compactions_total", "counter", shared->compactions,
+         "Compactions of etcd's history by this host.");
+}
+
+char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status) {
+  GString *out = g_string_new(NULL);
+  header(out, "build_info", "gauge", "1, with the version of the daemon.");
+  sample(out, "build_info", "{version=\"" QFS_VERSION "\"}", 1);
+  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
+  single(out, "health", "gauge", verdict->health,
+         "What 'quorumfs status' exits with. 0: healthy, 1: degraded, 2: all files or some cannot "
+         "be written.");
+  single(out, "quorum", "gauge", status->quorum ? 1 : 0,
+         "1: enough nodes are up for writes, which also need room.");
   single(out, "reclaim_runs_total", "counter", status->chunk_gc_runs,
          "Searches for chunks that no value has which looked at all chunks.");
   counters(out, &status->count);
   kernel(out, control->requests);
   answered(out, &control->operations);
   durations(out, &control->operations);
-  messages(out, &status->count);
-  nodes(out, status);
+  if (status->shared != NULL)
+    etcd(out, status->shared);
+  else
+    replicas(out, control, status);
   return g_string_free(out, FALSE);
 }

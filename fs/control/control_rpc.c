@@ -12,6 +12,7 @@
 #include "fs/kernel/paths.h"
 #include "fs/util/acl.h"
 #include "fs/util/errno_map.h"
+#include "fs/util/failure.h"
 #include "fs/util/log.h"
 
 #include <errno.h>
@@ -206,12 +207,28 @@ static gint64 wall_time_ns(void) {
   return g_get_real_time() * 1000;
 }
 
+/* Returns what the failure means. NULL: it speaks for itself, and is not logged. */
+static const char *log_failure(const ControlRpc *rpc, QfsStatus status) {
+  QfsEngine *engine = rpc->control->engine;
+  const int error = qfs_status_to_errno(status);
+  const char *explanation =
+      qfs_engine_is_shared(engine) ? qfs_failure_explain_shared(error) : qfs_control_explain(error);
+  if (explanation != NULL) {
+    g_autofree char *why = qfs_failure_describe(engine, status);
+    qfs_log_key(rpc->path, "%s of '%s' failed: %s", rpc->is_delete ? "delete" : "put", rpc->path,
+                why);
+  }
+  return explanation;
+}
+
 static void staged(QfsRequest *request, gpointer user_data) {
   ControlRpc *rpc = user_data;
   int error = qfs_status_to_errno(request->status);
   if (error == 0) {
     rpc->object = request->object;
     rpc->staged_size += g_bytes_get_size(request->data);
+  } else {
+    log_failure(rpc, request->status);
   }
   qfs_request_free(request);
   if (error == 0 && rpc->read_done != NULL)
@@ -325,10 +342,7 @@ void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done,
 
 static char *error_text(const ControlRpc *rpc, QfsStatus status) {
   const int error = qfs_status_to_errno(status);
-  const char *explanation = qfs_control_explain(error);
-  if (explanation != NULL)
-    qfs_log_key(rpc->path, "%s of '%s' failed: %s", rpc->is_delete ? "delete" : "put", rpc->path,
-                qfs_status_name(status));
+  const char *explanation = log_failure(rpc, status);
   return g_strdup_printf("error %d %s\n", error, explanation != NULL ? explanation : "");
 }
 

@@ -4,6 +4,8 @@
 #include "fs/control/control_verdict.h"
 #include "fs/control/counters.h"
 #include "fs/control/disks.h"
+#include "fs/control/status_shared.h"
+#include "fs/control/status_values.h"
 #include "fs/mount/options.h"
 #include "fs/util/build_id.h"
 #include "fs/util/log.h"
@@ -52,12 +54,6 @@ char *control_node_state_text(const QfsNodeStatus *node) {
     return g_strdup_printf("failed: %s", g_strdelimit(reason, "\n\r", ' '));
   }
   return g_strdup(control_state_name(node->state));
-}
-
-/* In ASCII: printf counts bytes for the width of a column. */
-static char *size_text(guint64 bytes) {
-  g_autofree char *text = g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
-  return g_utf8_normalize(text, -1, G_NORMALIZE_ALL);
 }
 
 #define BUSIEST_TOLD 50
@@ -116,9 +112,9 @@ static void append_progress(GString *out, const QfsNodeStatus *node) {
 static void append_node(GString *out, guint number, const QfsNodeStatus *node, const char *store) {
   g_autofree char *state = has_progress(node->state) ? control_node_state_text(node)
                                                      : g_strdup(control_state_name(node->state));
-  g_autofree char *bytes = size_text(node->replica.bytes);
+  g_autofree char *bytes = status_size_text(node->replica.bytes);
   g_autofree char *space =
-      control_node_reports(node) ? size_text(node->replica.disk_free) : g_strdup("-");
+      control_node_reports(node) ? status_size_text(node->replica.disk_free) : g_strdup("-");
   g_autofree char *lag =
       node->in_sync ? g_strdup_printf("%" G_GUINT64_FORMAT, node->lag) : g_strdup("-");
   const char *dir = place(node->dir, store);
@@ -175,7 +171,8 @@ static void append_log(GString *out, const QfsControl *control) {
 }
 
 static void append_size(GString *out, const QfsEngineStatus *status, guint64 size_max) {
-  g_autofree char *used = size_text(status->value_bytes), *limit = size_text(size_max);
+  g_autofree char *used = status_size_text(status->value_bytes),
+                  *limit = status_size_text(size_max);
   g_string_append_printf(out, "values     %s%s%s\n", status->recovering ? "not known yet" : used,
                          size_max != 0 ? " of at most " : "", size_max != 0 ? limit : "");
 }
@@ -204,6 +201,9 @@ static void append_numbers(GString *out, const QfsEngineStatus *status) {
       out, "reclaimed  %" G_GUINT64_FORMAT " chunks that no value had, since the mount\n",
       status->count.chunks_reclaimed);
   g_string_append_printf(out, "epoch      %" G_GUINT64_FORMAT "\n", status->epoch);
+}
+
+static void append_traffic(GString *out, const QfsEngineStatus *status) {
   g_string_append_printf(out, "reads      %" G_GUINT64_FORMAT " since the mount\n",
                          status->count.gets);
   g_string_append_printf(out,
@@ -216,21 +216,11 @@ static void append_numbers(GString *out, const QfsEngineStatus *status) {
                          status->count.refused);
 }
 
-char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
-                          gboolean with_log) {
-  const char *store = control->engine->config.store;
-  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
-  GString *out = g_string_new(NULL);
+static void append_replicas(GString *out, const QfsEngineConfig *config,
+                            const QfsEngineStatus *status) {
   guint up = 0;
   for (guint i = 0; i < status->nodes; i++)
     up += status->node[i].state == QFS_NODE_STATE_UP;
-  append_verdict(out, verdict);
-  g_string_append_printf(out, "store      %s\n           %s\n", store, status->store);
-  g_string_append_printf(out, "daemon     quorumfs %s, process %d\n", QFS_VERSION, (int)getpid());
-  if (control->engine->config.sync)
-    g_string_append(out, "sync       each write is on stable storage before it returns\n");
-  if (control->metrics_url != NULL)
-    g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
   g_string_append_printf(out,
                          "nodes      %u, %u up; %u replicas of each key, %u acknowledge a write\n",
                          status->nodes, up, status->replicas, status->write_quorum);
@@ -247,12 +237,37 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   if (status->waits_for != NULL)
     g_string_append_printf(out, "waits      for %s to return with what only they may have\n",
                            status->waits_for);
-  append_size(out, status, control->engine->config.size_max);
+  append_size(out, status, config->size_max);
   append_numbers(out, status);
+  append_traffic(out, status);
   g_string_append_printf(out, "\n%-4s  %-15s  %-7s  %5s  %8s  %9s  %9s  %s\n", "node", "state",
                          "in-sync", "lag", "keys", "size", "free", "directory");
   for (guint i = 0; i < status->nodes; i++)
-    append_node(out, i + 1, &status->node[i], store);
+    append_node(out, i + 1, &status->node[i], config->store);
+}
+
+char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
+                          gboolean with_log) {
+  const QfsEngineConfig *config = &control->engine->config;
+  g_autofree char *store = qfs_options_store_name(config);
+  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
+  GString *out = g_string_new(NULL);
+  append_verdict(out, verdict);
+  g_string_append_printf(out, "store      %s\n", store);
+  if (*status->store != '\0')
+    g_string_append_printf(out, "           %s\n", status->store);
+  g_string_append_printf(out, "daemon     quorumfs %s, process %d\n", QFS_VERSION, (int)getpid());
+  if (control->engine->config.sync)
+    g_string_append(out, "sync       each write is on stable storage before it returns\n");
+  if (control->metrics_url != NULL)
+    g_string_append_printf(out, "metrics    %s\n", control->metrics_url);
+  if (status->shared != NULL) {
+    control_shared_append_figures(out, &config->etcd, status->shared);
+    append_traffic(out, status);
+    control_shared_append_tables(out, status->shared);
+  } else {
+    append_replicas(out, config, status);
+  }
   if (with_log)
     append_log(out, control);
   return g_string_free(out, FALSE);
@@ -295,56 +310,36 @@ char *control_scrub_text(const QfsEngineStatus *status, gboolean verify) {
   return g_string_free(out, FALSE);
 }
 
-static void add_number(JsonBuilder *json, const char *name, guint64 number) {
-  json_builder_set_member_name(json, name);
-  json_builder_add_int_value(json, (gint64)MIN(number, (guint64)G_MAXINT64));
-}
-
-static void add_flag(JsonBuilder *json, const char *name, gboolean value) {
-  json_builder_set_member_name(json, name);
-  json_builder_add_boolean_value(json, value != FALSE);
-}
-
-static void add_text(JsonBuilder *json, const char *name, const char *text) {
-  json_builder_set_member_name(json, name);
-  if (text == NULL) {
-    json_builder_add_null_value(json);
-    return;
-  }
-  g_autofree char *valid = g_utf8_make_valid(text, -1); /* file names need not be UTF-8 */
-  json_builder_add_string_value(json, valid);
-}
-
 static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node) {
   json_builder_begin_object(json);
-  add_number(json, "node", number);
-  add_text(json, "state", control_state_name(node->state));
+  status_add_number(json, "node", number);
+  status_add_text(json, "state", control_state_name(node->state));
   if (has_progress(node->state)) {
-    add_number(json, "progress_percent", MIN(node->progress, 100));
-    add_number(json, "chunks_copied", node->read.chunks);
-    add_number(json, "chunks_to_copy", node->to_read.chunks);
-    add_number(json, "keys_copied", node->read.records);
-    add_number(json, "keys_to_copy", node->to_read.records);
+    status_add_number(json, "progress_percent", MIN(node->progress, 100));
+    status_add_number(json, "chunks_copied", node->read.chunks);
+    status_add_number(json, "chunks_to_copy", node->to_read.chunks);
+    status_add_number(json, "keys_copied", node->read.records);
+    status_add_number(json, "keys_to_copy", node->to_read.records);
     if (node->left_s >= 0)
-      add_number(json, "seconds_left", (guint64)node->left_s);
+      status_add_number(json, "seconds_left", (guint64)node->left_s);
   }
   if (node->state == QFS_NODE_STATE_FAILED)
-    add_text(json, "reason", node->reason);
-  add_text(json, "set_aside", node->quarantine);
-  add_flag(json, "in_sync", node->in_sync);
-  add_number(json, "lag", node->lag);
+    status_add_text(json, "reason", node->reason);
+  status_add_text(json, "set_aside", node->quarantine);
+  status_add_flag(json, "in_sync", node->in_sync);
+  status_add_number(json, "lag", node->lag);
   if (node->behind >= 0)
-    add_number(json, "behind", (guint64)node->behind);
-  add_number(json, "keys", node->replica.records);
-  add_number(json, "tombstones", node->replica.tombstones);
-  add_number(json, "chunks", node->replica.chunks);
-  add_number(json, "answer_us", node->answer_us);
-  add_number(json, "read_us", node->read_us);
-  add_number(json, "bytes", node->replica.bytes);
-  add_number(json, "disk_total_bytes", node->replica.disk_total);
+    status_add_number(json, "behind", (guint64)node->behind);
+  status_add_number(json, "keys", node->replica.records);
+  status_add_number(json, "tombstones", node->replica.tombstones);
+  status_add_number(json, "chunks", node->replica.chunks);
+  status_add_number(json, "answer_us", node->answer_us);
+  status_add_number(json, "read_us", node->read_us);
+  status_add_number(json, "bytes", node->replica.bytes);
+  status_add_number(json, "disk_total_bytes", node->replica.disk_total);
   if (control_node_reports(node))
-    add_number(json, "disk_free_bytes", node->replica.disk_free);
-  add_text(json, "directory", node->dir);
+    status_add_number(json, "disk_free_bytes", node->replica.disk_free);
+  status_add_text(json, "directory", node->dir);
   json_builder_end_object(json);
 }
 
@@ -356,7 +351,7 @@ static void add_operations(JsonBuilder *json, QfsOperations *operations) {
   for (QfsOperation operation = QFS_OPERATION_NONE + 1; operation < QFS_OPERATIONS; operation++) {
     json_builder_set_member_name(json, qfs_operation_name(operation));
     json_builder_begin_object(json);
-    add_number(json, "count", (guint)g_atomic_int_get(&operations->count[operation]));
+    status_add_number(json, "count", (guint)g_atomic_int_get(&operations->count[operation]));
     json_builder_set_member_name(json, "times_us");
     json_builder_begin_array(json);
     for (guint bucket = 0; bucket < QFS_OPERATION_BUCKETS; bucket++) {
@@ -387,7 +382,7 @@ static void add_busiest(JsonBuilder *json, QfsControl *control) {
     g_autofree char *path =
         control_path_of(control, names != NULL && names[0] != NULL ? names[0] : busy->key);
     json_builder_begin_object(json);
-    add_text(json, "key", *path == '\0' ? "." : path);
+    status_add_text(json, "key", *path == '\0' ? "." : path);
     json_builder_set_member_name(json, "per_second");
     json_builder_add_double_value(json, busy->per_second);
     json_builder_end_object(json);
@@ -396,8 +391,8 @@ static void add_busiest(JsonBuilder *json, QfsControl *control) {
 }
 
 static void add_verdict(JsonBuilder *json, const ControlVerdict *verdict) {
-  add_text(json, "health", control_health_code(verdict->health));
-  add_text(json, "summary", verdict->summary);
+  status_add_text(json, "health", control_health_code(verdict->health));
+  status_add_text(json, "summary", verdict->summary);
   json_builder_set_member_name(json, "remedies");
   json_builder_begin_array(json);
   for (char **remedy = verdict->remedies; *remedy != NULL; remedy++)
@@ -434,65 +429,74 @@ static void add_lost_names(JsonBuilder *json, const QfsEngineStatus *status) {
   json_builder_end_array(json);
 }
 
-char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys) {
-  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
-  g_autoptr(JsonBuilder) json = json_builder_new();
-  json_builder_begin_object(json);
-  add_verdict(json, verdict);
-  add_text(json, "version", QFS_VERSION);
-  g_autofree char *build = qfs_build_id();
-  add_text(json, "build", build);
-  add_number(json, "schema", qfs_sqlite_replica_schema());
-  add_number(json, "pid", (guint64)getpid());
-  add_number(json, "pid_namespace", qfs_pid_namespace());
-  g_autofree char *store = qfs_options_store_name(&control->engine->config);
-  add_text(json, "store", store);
-  add_text(json, "store_id", status->store);
-  add_text(json, "metrics_url", control->metrics_url);
-  add_number(json, "nodes", status->nodes);
-  add_number(json, "replicas", status->replicas);
-  add_number(json, "write_quorum", status->write_quorum);
-  add_number(json, "nodes_in_force", status->nodes_in_force);
-  add_flag(json, "moving", status->resizing);
-  add_number(json, "wanted_nodes", status->wanted_nodes);
-  add_number(json, "wanted_replicas", status->wanted_replicas);
-  add_number(json, "moving_percent", status->resize_progress);
-  add_text(json, "moving_waits_for", status->resize_waits_for);
-  add_flag(json, "quorum", status->quorum);
-  add_flag(json, "recovering", status->recovering);
-  add_text(json, "waits_for", status->waits_for);
-  add_number(json, "epoch", status->epoch);
-  add_number(json, "value_bytes", status->value_bytes);
-  add_number(json, "size_max_bytes", control->engine->config.size_max);
-  add_number(json, "unsettled", status->unsettled);
-  add_flag(json, "gc_running", status->tombstone_gc_running);
-  add_text(json, "gc_waits_for", status->tombstone_gc_waits_for);
-  add_number(json, "gc_last_ms", (guint64)MAX(status->tombstone_gc_last_ms, 0));
-  add_number(json, "gc_last_collected", status->tombstone_gc_last_removed);
-  add_number(json, "gc_last_chunks", status->chunk_gc_last_removed);
-  add_number(json, "lost_files", status->lost_files);
+static void add_replicas(JsonBuilder *json, const QfsControl *control,
+                         const QfsEngineStatus *status) {
+  status_add_number(json, "nodes", status->nodes);
+  status_add_number(json, "replicas", status->replicas);
+  status_add_number(json, "write_quorum", status->write_quorum);
+  status_add_number(json, "nodes_in_force", status->nodes_in_force);
+  status_add_flag(json, "moving", status->resizing);
+  status_add_number(json, "wanted_nodes", status->wanted_nodes);
+  status_add_number(json, "wanted_replicas", status->wanted_replicas);
+  status_add_number(json, "moving_percent", status->resize_progress);
+  status_add_text(json, "moving_waits_for", status->resize_waits_for);
+  status_add_flag(json, "recovering", status->recovering);
+  status_add_text(json, "waits_for", status->waits_for);
+  status_add_number(json, "epoch", status->epoch);
+  status_add_number(json, "value_bytes", status->value_bytes);
+  status_add_number(json, "size_max_bytes", control->engine->config.size_max);
+  status_add_number(json, "unsettled", status->unsettled);
+  status_add_number(json, "lost_files", status->lost_files);
   add_lost_names(json, status);
-  add_number(json, "given_up_ms", (guint64)status->given_up_ms);
-  add_flag(json, "scrub_running", status->scrub_running);
-  add_flag(json, "scrub_wanted", status->scrub_wanted);
-  add_text(json, "scrub_waits_for", status->scrub_waits_for);
-  add_number(json, "scrub_progress_percent", status->scrub_progress);
-  add_number(json, "scrub_runs", status->scrub_runs);
-  add_number(json, "scrub_last_ms", (guint64)MAX(status->scrub_last_ms, 0));
-  add_number(json, "scrubbed_ms", (guint64)MAX(status->scrubbed_ms, 0));
-  add_flag(json, "scrub_last_verified", status->scrub_last_verified);
-  add_number(json, "scrub_last_bad", status->scrub_last_bad);
-  add_number(json, "scrub_last_mended", status->scrub_last_repaired);
-  add_number(json, "scrub_last_lost", status->scrub_last_lost);
-  for (guint i = 0; i < control_n_counters; i++)
-    if (control_counters[i].member != NULL)
-      add_number(json, control_counters[i].member,
-                 control_counter_value(&control_counters[i], &status->count));
+  status_add_number(json, "given_up_ms", (guint64)status->given_up_ms);
+  status_add_flag(json, "scrub_running", status->scrub_running);
+  status_add_flag(json, "scrub_wanted", status->scrub_wanted);
+  status_add_text(json, "scrub_waits_for", status->scrub_waits_for);
+  status_add_number(json, "scrub_progress_percent", status->scrub_progress);
+  status_add_number(json, "scrub_runs", status->scrub_runs);
+  status_add_number(json, "scrub_last_ms", (guint64)MAX(status->scrub_last_ms, 0));
+  status_add_number(json, "scrubbed_ms", (guint64)MAX(status->scrubbed_ms, 0));
+  status_add_flag(json, "scrub_last_verified", status->scrub_last_verified);
+  status_add_number(json, "scrub_last_bad", status->scrub_last_bad);
+  status_add_number(json, "scrub_last_mended", status->scrub_last_repaired);
+  status_add_number(json, "scrub_last_lost", status->scrub_last_lost);
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);
   for (guint i = 0; i < status->nodes; i++)
     add_node(json, i + 1, &status->node[i]);
   json_builder_end_array(json);
+}
+
+char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys) {
+  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
+  g_autoptr(JsonBuilder) json = json_builder_new();
+  json_builder_begin_object(json);
+  add_verdict(json, verdict);
+  status_add_text(json, "version", QFS_VERSION);
+  g_autofree char *build = qfs_build_id();
+  status_add_text(json, "build", build);
+  status_add_number(json, "schema", qfs_sqlite_replica_schema());
+  status_add_number(json, "pid", (guint64)getpid());
+  status_add_number(json, "pid_namespace", qfs_pid_namespace());
+  g_autofree char *store = qfs_options_store_name(&control->engine->config);
+  status_add_text(json, "engine", status->shared != NULL ? "etcd" : "embedded");
+  status_add_text(json, "store", store);
+  status_add_text(json, "store_id", status->store);
+  status_add_text(json, "metrics_url", control->metrics_url);
+  status_add_flag(json, "quorum", status->quorum);
+  status_add_flag(json, "gc_running", status->tombstone_gc_running);
+  status_add_text(json, "gc_waits_for", status->tombstone_gc_waits_for);
+  status_add_number(json, "gc_last_ms", (guint64)MAX(status->tombstone_gc_last_ms, 0));
+  status_add_number(json, "gc_last_collected", status->tombstone_gc_last_removed);
+  status_add_number(json, "gc_last_chunks", status->chunk_gc_last_removed);
+  for (guint i = 0; i < control_n_counters; i++)
+    if (control_counters[i].member != NULL)
+      status_add_number(json, control_counters[i].member,
+                        control_counter_value(&control_counters[i], &status->count));
+  if (status->shared != NULL)
+    control_shared_add_json(json, &control->engine->config.etcd, status->shared);
+  else
+    add_replicas(json, control, status);
   add_operations(json, &control->operations);
   if (with_keys)
     add_busiest(json, control);

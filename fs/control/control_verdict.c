@@ -2,6 +2,7 @@
 #include "fs/control/control_verdict.h"
 
 #include "fs/control/disks.h"
+#include "fs/control/verdict_shared.h"
 #include "fs/mount/options.h"
 #include "fs/util/shell.h"
 
@@ -490,6 +491,8 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
 /* ---- the verdict ---- */
 
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
+  if (status->shared != NULL)
+    return control_shared_verdict_new(status);
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
   const guint up = (guint)__builtin_popcountll(in_sync);
   ControlVerdict *verdict = g_new0(ControlVerdict, 1);

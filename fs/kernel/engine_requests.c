@@ -3,6 +3,7 @@
 #include "fs/kernel/following.h"
 #include "fs/kernel/fs_private.h"
 #include "fs/kernel/paths.h"
+#include "fs/util/failure.h"
 #include "fs/util/log.h"
 
 #include <time.h>
@@ -72,6 +73,7 @@ void qfs_fs_log_failure(QfsFs *fs, const char *what, const char *key, QfsStatus 
   case QFS_UNKNOWN:
   case QFS_IO:
   case QFS_NO_SPACE:
+  case QFS_TOO_BIG:
     break;
   default:
     return;
@@ -87,5 +89,6 @@ void qfs_fs_log_failure(QfsFs *fs, const char *what, const char *key, QfsStatus 
   if (quiet)
     return;
   g_autofree char *path = qfs_paths_of_key(key != NULL ? key : "", fs);
-  qfs_log_key(path, "%s of '%s' failed: %s", what, path, qfs_status_name(status));
+  g_autofree char *why = qfs_failure_describe(fs->engine, status);
+  qfs_log_key(path, "%s of '%s' failed: %s", what, path, why);
 }

@@ -18,7 +18,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: all files or some cannot be written: too few nodes are up, or there is no room"
+          summary: "{{ $labels.instance }}: all files or some cannot be written"
           description: "'quorumfs status' tells what to do."
       - alert: QuorumfsNodeAway
         expr: quorumfs_node_in_sync == 0
@@ -69,3 +69,33 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the replicas were last compared {{ $value | humanizeDuration }} ago, or never"
+  - name: quorumfs-etcd # of a store with -o engine=etcd
+    rules:
+      - alert: QuorumfsMemberAway
+        expr: quorumfs_etcd_member_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: etcd at {{ $labels.endpoint }} does not serve"
+      - alert: QuorumfsEtcdNearlyFull
+        expr: quorumfs_etcd_database_bytes / (quorumfs_etcd_quota_bytes > 0) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: etcd uses {{ $value | humanizePercentage }} of its quota"
+      - alert: QuorumfsLeaseLost
+        expr: increase(quorumfs_sessions_total[10m]) > 0 and quorumfs_sessions_total > 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: this host was paused or cut off for longer than its lease"
+      - alert: QuorumfsLocksLost
+        expr: quorumfs_lost_locks > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: locks were lost; writes fail until their holders release them"
+      - alert: QuorumfsObjectStoreFails
+        expr: quorumfs_bucket_failing == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: long values can be neither read nor written"

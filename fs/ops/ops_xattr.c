@@ -141,7 +141,9 @@ static void run_getxattr(QfsCall *call) {
   /* Not yet published: there is no such version. */
   g_autofree char *key = inode->pending ? NULL : g_strdup(former ? last->key : inode->key);
   g_mutex_unlock(&fs->lock);
-  if (key != NULL && attribute->of_key != NULL) {
+  if (attribute->of_key == replicas_of && qfs_engine_is_shared(fs->engine)) {
+    qfs_call_reply_errno(call, EOPNOTSUPP);
+  } else if (key != NULL && attribute->of_key != NULL) {
     g_autofree char *value = attribute->of_key(fs, key);
     reply_value(call, value);
   } else if (former && attribute->of_record != NULL) {

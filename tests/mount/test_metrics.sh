@@ -68,6 +68,7 @@ fi
 cat >"$work/used.py" <<'PYTHON'
 import json, re, sys
 metrics, alerts, board = (open(path, encoding="utf-8").read() for path in sys.argv[1:4])
+alerts = alerts.partition("- name: quorumfs-etcd")[0]  # test_etcd_status.sh has those
 queries = [target["expr"] for panel in json.loads(board)["panels"] for target in panel["targets"]]
 queries += re.findall(r"label_values\((\w+)", board) + re.findall(r"expr: (?:>-\n +)?(.*)", alerts)
 samples = [re.match(r"(\w+)(?:\{(.*)\})? ", line).groups("") for line in metrics.splitlines() if line[0] != "#"]

@@ -431,6 +431,46 @@ static void test_time_left(void) {
   }
 }
 
+/* Three members and two hosts, all well. */
+static QfsEngineStatus *shared(void) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  status->quorum = TRUE;
+  status->shared = qfs_shared_status_new();
+  for (guint i = 0; i < 3; i++) {
+    QfsMemberStatus member = {.endpoint = g_strdup_printf("http://%u", i), .is_leader = i == 0};
+    g_array_append_val(status->shared->members, member);
+  }
+  for (guint i = 0; i < 2; i++) {
+    QfsHostStatus host = {.name = g_strdup_printf("host%u:/kv", i)};
+    g_array_append_val(status->shared->hosts, host);
+  }
+  return status;
+}
+
+static void test_shared(void) {
+  assert_verdict(shared(), CONTROL_HEALTHY,
+                 "3 of 3 etcd members serve; 2 hosts have the store mounted", "");
+  QfsEngineStatus *status = shared();
+  status->quorum = FALSE;
+  assert_verdict(status, CONTROL_CANNOT_WRITE, "this host has no session, and asks for a new one",
+                 "");
+  status = shared();
+  status->shared->lost_locks = 2;
+  g_array_index(status->shared->hosts, QfsHostStatus, 1).is_awaited = TRUE;
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "this host lost its locks on 2 files; changes wait until host1:/kv answers or its lease ends",
+      "end or restart the programs that hold locks in this mount");
+  status = shared();
+  status->shared->db_bytes = 85;
+  status->shared->quota_bytes = 100;
+  status->shared->revision = 7;
+  assert_verdict(
+      status, CONTROL_DEGRADED, "etcd uses 85% of its quota",
+      "etcdctl compact --physical 7; etcdctl defrag --cluster && etcdctl alarm disarm|if that "
+      "frees too little: restart the members with a higher --quota-backend-bytes, and do it again");
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/verdict/healthy-store-tells-its-margin", test_healthy);
@@ -457,5 +497,6 @@ int main(int argc, char **argv) {
   g_test_add_func("/verdict/no-majority-cannot-write", test_no_majority);
   g_test_add_func("/verdict/evicting-is-the-last-resort", test_waits);
   g_test_add_func("/verdict/time-left-in-words", test_time_left);
+  g_test_add_func("/fs/verdict/a-store-in-etcd", test_shared);
   return g_test_run();
 }
