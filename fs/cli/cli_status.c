@@ -138,6 +138,7 @@ int cli_status(int argc, char **argv) {
           "nodes (default: the store at $QUORUMFS, else the one that the working directory is in, "
           "else the only\n"
           "one that you have mounted; for root: that anybody has).\n"
+          "Of a store in etcd it tells members, hosts, lease, latency and the use of the quota.\n"
           "Works also when every node is down. Ends with the command that shows the daemon's log.\n"
           "Exit status: 0 healthy, 1 degraded (all keys are served, but fewer nodes may fail than "
           "usual, or\n"

@@ -3,7 +3,8 @@
 # what is shown. test_incidents.sh plays the incidents, test_recipes.sh the tests of one's own.
 . "$(dirname "$0")/../lib/documents.sh"
 export QUORUMFS_BUILD_DIR=${QUORUMFS%/*}
-play_section README.md # installs the program
+# Installs the program. test_etcd_guide.sh plays the section that needs etcd.
+for title in "See it lose two disks" Install Recipes; do play_section README.md "$title"; done
 
 # The job of README.md, with many processes at once; and when the first one is killed in the middle of it.
 job=$(grep '^flock ' README.md)

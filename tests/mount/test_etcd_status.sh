@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Goal: status, metrics, top and last-error tell how a store in etcd is, and their remedies work.
+. "$(dirname "$0")/../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+start_etcd --quota-backend-bytes=$((32 << 20)) || exit 1
+request_timeout_ms=30000
+mount_host small prefix=/small,compact=0 && start_s3 || exit 1
+mount_host a compact=0 && mount_host b compact=0 || exit 1
+a=$work/a small=$work/small
+
+json() { "$QUORUMFS" status --json "${2:-$a}" | jq -r "$1"; }
+metric() { sed -n "s/^quorumfs_$1 //p" "$a/.quorumfs/metrics"; }
+says() { # EXIT-STATUS WORDS MOUNT
+  "$QUORUMFS" status "$3" >"$work/status" 2>&1
+  [ $? -eq "$1" ] && grep -qF "$2" "$work/status"
+}
+comes_to() { # EXIT-STATUS WORDS [MOUNT]
+  local name="status exits with $1: $2"
+  if within 60 says "$1" "$2" "${3:-$a}"; then ok "$name"; else not_ok "$name" "$(cat "$work/status")"; fi
+}
+names_leader() {
+  [ "$(json '.members[] | select(.state == "leader").endpoint')" = "$(member_url "$(etcd_leader)")" ]
+}
+
+echo blue >"$a/colour"
+comes_to 0 "HEALTHY: 3 of 3 etcd members serve; 2 hosts have the store mounted"
+has "$(cat "$work/status")" "$HOSTNAME:$a (this one)" "it names this host"
+is "$(json '.hosts[] | select(.this | not).name')" "$HOSTNAME:$work/b" "and the other one"
+within 60 names_leader
+is $? 0 "and the leader"
+is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(. > 0)')" true \
+  "it has lease, latency and size"
+is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "and the quota"
+is "$(grep -ci 'node\|replica\|S3RVER' "$work/status")" 0 "and neither nodes nor secrets"
+"$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
+is "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" 6 \
+  "top shows members, hosts and the quota"
+for name in $(sed '1,/name: quorumfs-etcd/d' "$top/fs/monitoring/alerts.yml" |
+  grep -oE 'quorumfs_\w+' | sort -u); do
+  passes "the alerts find $name" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"
+done
+
+for command in nodes scrub repair partition; do
+  fails_with 1 "does not apply" "$command does not apply" "$QUORUMFS" $command "$a"
+done
+fails_with 1 '"unsupported"' "scripts get a code for that" "$QUORUMFS" nodes --json "$a" 1 down
+fails_with 1 "not supported" "the files refuse it, too" bash -c "echo now >$a/.quorumfs/scrub"
+has "$(cat "$a/.quorumfs/last-error")" "does not apply" "and last-error says why"
+fails_with 1 "not supported" "no replicas are named" getfattr -n user.quorumfs.replicas "$a/colour"
+
+"$QUORUMFS" delete -q -t 9 "$a/deleted"
+is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" "a delete is remembered"
+is "$("$QUORUMFS" gc "$a")" "1 deletes forgotten" "until gc"
+is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "has forgotten it"
+
+head -c 1000000 /dev/urandom >"$work/long"
+mount_host hasty timeout=2000,compact=0 || exit 1
+kill_s3
+fails_with 1 "object store" "a long value needs the object store" \
+  "$QUORUMFS" put "$work/hasty/long" - <"$work/long"
+comes_to 2 "the object store fails" "$work/hasty"
+start_s3
+passes "which returns" within 60 cp "$work/long" "$work/hasty/long"
+comes_to 0 HEALTHY "$work/hasty"
+
+fails_with 1 "chunks=" "put of too much names the option" \
+  "$QUORUMFS" put "$small/long" - < <(head -c 9M /dev/urandom)
+fails_with 1 "File too large" "write(2) fails with EFBIG" \
+  dd if=/dev/urandom of="$small/written" bs=1M count=9 status=none
+passes "and last-error names the option" grep -q "'written'.*chunks=" "$small/.quorumfs/last-error"
+unmount_host small
+etcd_ctl del --prefix /small/ >/dev/null
+
+for _ in {1..100}; do etcd_ctl put ballast <"$work/long" &>/dev/null || break; done
+fails_with 1 "No space left" "at etcd's quota writes fail" bash -c "echo red >>$a/colour"
+has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error has the way out"
+is "$(cat "$work/b/colour")" blue "reads go on"
+comes_to 2 "CANNOT WRITE: etcd has reached its quota"
+passes "the recipe of status works" env ETCDCTL_ENDPOINTS="$(member_url 1)" \
+  ETCDCTL_COMMAND_TIMEOUT=60s sh -c "$(json '.remedies[] | select(startswith("etcdctl"))')"
+comes_to 0 HEALTHY
+passes "writes go on" bash -c "echo red >$a/colour"
+
+kill_member 1
+comes_to 1 "DEGRADED: 1 of 3 etcd members does not serve"
+is "$(metric 'etcd_member_up{.*:23791"}')" 0 "the metrics say which"
+kill_member 2
+comes_to 2 "CANNOT WRITE"
+fails_with 1 "etcd" "put says who is missing" "$QUORUMFS" put "$work/hasty/colour" x
+passes "umount needs no etcd" "$QUORUMFS" umount "$work/hasty"
+start_member 1
+start_member 2
+comes_to 0 HEALTHY
+finish
