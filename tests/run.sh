@@ -12,7 +12,8 @@ Usage: tests/run.sh [--suite NAME]... [--help]
 
 Installs missing packages (as root or by sudo; else it says which), builds in build/ (or in
 $QUORUMFS_BUILD_DIR, with the arguments in $QUORUMFS_MESON_ARGS) and runs the suites unit, sim, sanitize
-(unit, some of sim, and fuzzers in a build of their own: sanitize.sh), mount and debian13 (mount.sh, unit and
+(unit, some of sim, and fuzzers in a build of their own: sanitize.sh), mount, etcd (the mount tests over
+three etcd members) and debian13 (mount.sh, unit and
 quick in a fresh Debian 13; for root), or those named; quick is a dozen tests of mount. Shows the output of failing tests and ends with one line "N passed, M failed", in
 which every test point counts, a crash or a timeout is a failure, and so is a suite without tests.
 
@@ -34,9 +35,9 @@ while [ $# -gt 0 ]; do
     ;;
   --suite)
     case ${2-} in
-    unit | sim | sanitize | mount | quick | debian13) suites+=("$2") ;;
+    unit | sim | sanitize | mount | etcd | quick | debian13) suites+=("$2") ;;
     *)
-      echo "run.sh: --suite needs unit, sim, sanitize, mount, quick or debian13" >&2
+      echo "run.sh: --suite needs unit, sim, sanitize, mount, etcd, quick or debian13" >&2
       exit 2
       ;;
     esac
@@ -49,7 +50,7 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[ "${#suites[@]}" -gt 0 ] || suites=(unit sim sanitize mount debian13)
+[ "${#suites[@]}" -gt 0 ] || suites=(unit sim sanitize mount etcd debian13)
 
 # A machine may have neither a home nor a terminal.
 export HOME=${HOME:-/tmp} LC_ALL=C.UTF-8

@@ -8,6 +8,9 @@
 #
 # Tests run beside each other. So each has its mounts in a namespace of its own: what another one starts keeps none of them in use.
 #
+# With OVER_ETCD=plain or tls the store is in three etcd members and an object store (etcd.sh), and is
+# mounted with the further options in OVER_ETCD_OPTIONS.
+#
 # Whatever happens, the exit trap ends the daemons started here, by process id, and unmounts; a
 # watchdog does the same when the test hangs in the mount.
 
@@ -54,6 +57,10 @@ skip() {
   points=$((points + 1))
   printf 'ok %d - %s # SKIP %s\n' "$points" "$1" "$2"
 }
+
+is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
+# has_nodes NAME: guards points that are about nodes; over etcd it reports them as skipped.
+has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }
 
 # is GOT EXPECTED NAME
 is() {
@@ -142,6 +149,7 @@ release_disks() { local disk; for disk in "${disks[@]}"; do umount "$disk" 2>/de
 # deadlines sets request_timeout_ms, so that a machine that stands still for seconds fails no request and no node.
 mount_store() {
   local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=$request_timeout_ms}${1:+,$1}
+  ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|faults)//g' <<<"$options")
   : >"$work/out"
   "$QUORUMFS" mount -f -o "$options" "$mnt" >"$work/out" 2>>"$work/log" 9>&- &
   daemon=$!
@@ -280,6 +288,31 @@ sql() {
   sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$1/replica.db" "$2"
 }
 
+# stored timestamp|mtime_ns|atime_ns NAME: what the store has, not the daemon's memory. Over etcd a
+# second host tells it: call mount_witness first.
+stored() {
+  local node
+  if ! is_over_etcd; then
+    for node in "$store"/node-*; do sql "${node##*-}" "select $1 from record where name = '$2'"; done | sort -u
+  elif [ "$1" = timestamp ]; then
+    getfattr --only-values --absolute-names -n user.quorumfs.timestamp "$work/witness/$2"
+  else
+    python3 -c "import os, sys; print(os.stat(sys.argv[1]).st_$1)" "$work/witness/$2"
+  fi
+}
+mount_witness() { ! is_over_etcd || mount_host witness; }
+
+# load_store COUNT: the files load/000/0, 1, ... of 5 bytes, into a store that is not mounted.
+load_store() {
+  if is_over_etcd; then
+    mount_store && mkdir -p "$mnt/load/000" &&
+      (for ((i = 0; i < $1; i++)); do printf value >"$mnt/load/000/$i" || exit; done) &&
+      unmount_store
+  else
+    "${QUORUMFS%/*}/tests/bench/load" "$store" 5 3 "$1" 5 "$1" >/dev/null
+  fi
+}
+
 # dir_of PATH: what the column `dir` has for what is in that directory of the mount.
 dir_of() { [ -z "$1" ] || stat -c %i "$mnt/$1"; }
 
@@ -298,10 +331,15 @@ holders() {
 state() { cat "$mnt/.quorumfs/nodes/$1/state"; }
 set_state() { echo "$2" >"$mnt/.quorumfs/nodes/$1/state"; }
 is_up() { [ "$(state "$1")" = up ]; }
+lose_quorum() {
+  local i
+  for i in 1 2 3; do if is_over_etcd; then kill_member $i; else set_state $i crash; fi; done
+  within 60 grep -q '^CANNOT WRITE' "$mnt/.quorumfs/status"
+}
 
 # status_number NAME: of status.json.
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
-is_settled() { [ "$(status_number unsettled)" = 0 ]; }
+is_settled() { is_over_etcd || [ "$(status_number unsettled)" = 0 ]; }
 
 # Every record that a replica holds: its key, its timestamp, and all else that owners must agree on.
 rows() {
@@ -348,6 +386,7 @@ replicas_agree() { # K
 
 # agreement K NAME: waits until replicas_agree.
 agreement() {
+  has_nodes "$2" || return 0
   if within 60 replicas_agree "$1"; then ok "$2"; else not_ok "$2" "$(cut -c1-300 "$work/disagree" | head -20)"; fi
 }
 
@@ -390,3 +429,11 @@ disturb_nodes() {
     ;;
   esac
 }
+
+if is_over_etcd; then
+  # shellcheck source=tests/lib/etcd.sh
+  . "$top/tests/lib/etcd.sh"
+  if [ "$OVER_ETCD" = tls ]; then start_etcd tls users; else start_etcd; fi || exit 1
+  start_s3 "$OVER_ETCD" || exit 1
+  store_options=$(etcd_options)${OVER_ETCD_OPTIONS:+,$OVER_ETCD_OPTIONS}
+fi

@@ -105,6 +105,57 @@ foreach name, seconds : mount_tests
     is_parallel: name not in alone, priority: name in alone ? 0 : seconds) # the longest first
 endforeach
 
+# The suite `etcd` runs every test above over three etcd members and an object store, unless a reason
+# is given here. Tests named etcd_* start a cluster themselves.
+not_over_etcd = {
+  'it is about nodes, their links or their replicas': [
+    'nodes', 'partition', 'slow', 'resize', 'catchup', 'evict', 'replaced', 'restored',
+    'replica_views', 'lost_at_rest', 'lost_data', 'lost_directories', 'incidents', 'journal',
+    'terminal'],
+  'it damages, fills or stops the disks of nodes': [
+    'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
+    'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],
+  'it counts the rows that replicas keep': [
+    'gc', 'reclaim'],
+  'size= is an option of the embedded engine': [
+    'size'],
+  'it mounts stores by their directories; etcd_mounting is its counterpart': [
+    'options', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
+    'earlier_store'],
+  'it expects figures of nodes; etcd_status is its counterpart': [
+    'metrics', 'top'],
+  'it tests what is installed or documented, with stores of its own': [
+    'install', 'deb', 'completion', 'recipes', 'documents', 'bench'],
+  'it applies, but takes minutes: run it by hand': [
+    'build'],
+}
+# A write takes milliseconds there.
+etcd_sizes = ['CRASH_ROUNDS=1', 'CROSSING_LINES=200', 'CROSSING_SECONDS=4', 'ENTRIES=1200',
+  'EXERCISE_SEEDS=1', 'KILLS=5', 'KILL_ROUNDS=2', 'LARGE_MIB=32', 'NAMES=300', 'ONE_KEY_SECONDS=4',
+  'OVERWRITE_SECONDS=2', 'PERMISSIONS=20']
+etcd_with_tls = ['basics', 'semantics', 'large']
+# Tests that count what is answered from memory need read leases.
+etcd_options = {'one_key': 'read_leases', 'listing_again': 'read_leases', 'times': 'relatime'}
+left_out = []
+foreach reason, names : not_over_etcd
+  left_out += names
+endforeach
+foreach name : left_out + etcd_with_tls + etcd_options.keys()
+  assert(name in mount_tests, 'there is no mount test ' + name)
+endforeach
+foreach name, seconds : mount_tests
+  if name in left_out or name.startswith('etcd_')
+    continue
+  endif
+  test('etcd-' + name, find_program('bash'), args: files('test_' + name + '.sh'),
+    env: etcd_sizes + ['QUORUMFS=' + quorumfs_exe.full_path(),
+      'WATCHDOG_SECONDS=@0@'.format(seconds - 30),
+      'OVER_ETCD=' + (name in etcd_with_tls ? 'tls' : 'plain'),
+      'OVER_ETCD_OPTIONS=' + etcd_options.get(name, '')],
+    depends: [quorumfs_exe, exercise_exe, one_key_exe, crossing_exe] + preloads,
+    suite: 'etcd', protocol: 'tap', timeout: seconds, priority: seconds)
+endforeach
+
 # The front end alone, over an engine in memory.
 if is_variable('fs_dep')
 fs_memory_exe = executable('fs_memory', 'fs_memory_main.c', '../lib/engine_memory.c', '../lib/kv_table.c',

@@ -142,6 +142,7 @@ asked() { sed -n 's/^quorumfs_fuse_requests_total{operation="getxattr"} //p' "$m
 before=$(asked)
 is "$(ls -l "$mnt/many" | wc -l)" 301 "a long directory is listed"
 passes "without asking for a label of each file" test $(($(asked) - before)) -lt 400
+has_nodes "nodes are down" || finish
 for i in 1 2 3; do set_state $i crash; done
 fails_with 1 "Host is down" "without a quorum setting one fails" setfattr -n user.one -v x "$mnt/f"
 finish

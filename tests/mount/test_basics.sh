@@ -9,17 +9,21 @@ is "$?" 0 "echo > writes a key"
 is "$(cat "$mnt/colour")" blue "cat prints it"
 is "$(stat -c %s "$mnt/colour")" 5 "stat tells its size"
 is "$(ls "$mnt")" colour "ls lists it"
-within 60 is_settled
-is "$(holders colour 1)" 3 "the value lies in exactly 3 of 5 SQLite files"
-node=$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'colour'")" ] || echo "$i"; done | head -1)
-is "$(sql "$node" "select cast(data as text) from record where dir = '' and name = 'colour'")" blue \
-  "the sqlite3 shell reads it"
+if has_nodes "where the value lies"; then
+  within 60 is_settled
+  is "$(holders colour 1)" 3 "the value lies in exactly 3 of 5 SQLite files"
+  node=$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'colour'")" ] || echo "$i"; done | head -1)
+  is "$(sql "$node" "select cast(data as text) from record where dir = '' and name = 'colour'")" blue \
+    "the sqlite3 shell reads it"
+fi
 rm "$mnt/colour"
 is "$?" 0 "rm deletes it"
 fails_with 1 "No such file or directory" "cat of a deleted key fails" cat "$mnt/colour"
-within 60 is_settled
-is "$(holders colour 0)" 3 "the delete lies as a tombstone in exactly 3 of 5 SQLite files"
-is "$(holders colour 1)" 0 "and the value in none"
+if has_nodes "where the delete lies"; then
+  within 60 is_settled
+  is "$(holders colour 0)" 3 "the delete lies as a tombstone in exactly 3 of 5 SQLite files"
+  is "$(holders colour 1)" 0 "and the value in none"
+fi
 
 : >"$mnt/empty"
 is "$(stat -c %s "$mnt/empty")" 0 ": > makes an empty value"
@@ -52,8 +56,10 @@ passes "mv over an existing key" mv "$mnt/c" "$mnt/b"
 is "$(cat "$mnt/b")" a "replaces it"
 mkdir "$mnt/sub" && passes "mv into a directory" mv "$mnt/b" "$mnt/sub/"
 is "$(cat "$mnt/sub/b")" a "keeps the value"
-within 60 is_settled
-is "$(holders sub/b 1) $(holders b 0)" "3 3" "the replicas followed the moves"
+if has_nodes "where moved values lie"; then
+  within 60 is_settled
+  is "$(holders sub/b 1) $(holders b 0)" "3 3" "the replicas followed the moves"
+fi
 
 printf 0123456789 >"$mnt/t"
 passes "truncate shortens" truncate -s 4 "$mnt/t"
@@ -67,9 +73,11 @@ is "$(stat -c %.9Y "$mnt/t")" 1234567890.123456789 "keeps nanoseconds"
 passes "chmod" chmod 640 "$mnt/t"
 is "$(stat -c %a "$mnt/t")" 640 "sets the mode"
 passes "statfs tells space" test "$(stat -f -c %b "$mnt")" -gt 0
-# On one disk, with 3 replicas. Others write there meanwhile.
-third_used() { awk '{ used[NR] = $1 } END { d = used[1] / 3 - used[2]; exit d * d > (used[1] / 50 + 1e8) ^ 2 }' <(df -B1 --output=used "$store" "$mnt" | tail -2); }
-passes "df tells as used what is used of the disk, and not what is kept for root" within 20 third_used
+if has_nodes "df tells of their disk"; then
+  # On one disk, with 3 replicas. Others write there meanwhile.
+  third_used() { awk '{ used[NR] = $1 } END { d = used[1] / 3 - used[2]; exit d * d > (used[1] / 50 + 1e8) ^ 2 }' <(df -B1 --output=used "$store" "$mnt" | tail -2); }
+  passes "df tells as used what is used of the disk, and not what is kept for root" within 20 third_used
+fi
 
 cp "$BASH" "$mnt/bash"
 passes "cp and cmp" cmp "$BASH" "$mnt/bash"

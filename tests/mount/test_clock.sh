@@ -22,6 +22,11 @@ write_some() { # COUNT NAME: keys of their own, and one that is overwritten; all
 # The timestamps of the keys in the order in which they were written.
 timestamps() {
   local node
+  if is_over_etcd; then
+    (cd "$mnt" && getfattr -n user.quorumfs.timestamp k[0-9]*) |
+      awk -F '[ "]' '/^#/ { name = $3 } /^user/ { printf "%s|%20s\n", name, $2 }' | tr ' ' 0
+    return
+  fi
   for node in 1 2 3 4 5; do
     sql "$node" "select name, printf('%020u', timestamp) from record where dir = '' and name glob 'k[0-9]*'"
   done | sort -u
@@ -85,18 +90,20 @@ for seconds in -86400 86400 -7200; do
 done
 
 # Deletes: a clock that is ahead ends the grace period early, and still nothing returns.
-clock 0
-set_state 2 down
-passes "keys are deleted while node 2 is down" bash -c "rm '$mnt'/k0001??"
-clock 8640000
-write_some 5 "100 days ahead"
-within 60 is_settled
-has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waits for node 2" "with the clock 100 days ahead collecting still waits for node 2"
-set_state 2 up
-within 60 is_up 2
-clock 0
-"$QUORUMFS" gc "$mnt" >/dev/null
-is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys is back"
+if has_nodes "deletes while a node is down"; then
+  clock 0
+  set_state 2 down
+  passes "keys are deleted while node 2 is down" bash -c "rm '$mnt'/k0001??"
+  clock 8640000
+  write_some 5 "100 days ahead"
+  within 60 is_settled
+  has "$("$QUORUMFS" gc "$mnt" 2>&1)" "waits for node 2" "with the clock 100 days ahead collecting still waits for node 2"
+  set_state 2 up
+  within 60 is_up 2
+  clock 0
+  "$QUORUMFS" gc "$mnt" >/dev/null
+  is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys is back"
+fi
 
 # Explicit timestamps from the far future: only their key is touched by them.
 "$QUORUMFS" put "$mnt/far" x --timestamp 18446744073709551000 >/dev/null
@@ -122,6 +129,7 @@ for order in "a b c" "c b a" "b c a"; do
 done
 within 60 is_settled
 is "$(cat "$mnt"/tie-* | sort -u | wc -l)" 1 "a tie has the same winner in any order"
+has_nodes "ties on every replica" || finish
 for order in abc cba bca; do
   is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie-$order'"; done | sort | uniq -c | wc -l)" \
     1 "$order: and on every replica"

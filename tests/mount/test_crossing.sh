@@ -7,6 +7,7 @@ WATCHDOG_SECONDS=$((${WATCHDOG_SECONDS:-600} + ${CROSSING_SECONDS:-0}))
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 seconds=${CROSSING_SECONDS:-60}
+lines=${CROSSING_LINES:-3000}
 seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
 crossing=${QUORUMFS%/*}/tests/mount/crossing/crossing
 
@@ -45,7 +46,7 @@ for i in 1 2 3 4; do
 done
 append_lines() {
   local i
-  for ((i = 0; i < 3000; i++)); do echo "line $i of $1 ${filler:0:i%97}" >>"$mnt/log"; done
+  for ((i = 0; i < lines; i++)); do echo "line $i of $1 ${filler:0:i%97}" >>"$mnt/log"; done
 }
 printf -v filler '%0100d' 7
 for i in 1 2 3; do
@@ -53,7 +54,7 @@ for i in 1 2 3; do
   writers[i]=$!
 done
 wait "${writers[@]}"
-is "$(sort -u "$mnt/log" | grep -c '^line [0-9]* of [123] 0*$')" 9000 "lines appended by three at once are all there"
+is "$(sort -u "$mnt/log" | grep -c '^line [0-9]* of [123] 0*$')" $((3 * lines)) "lines appended by three at once are all there"
 tails_are_there() {
   local i
   for i in 1 2 3 4; do [ "$(stat -c %s "$work/tail$i")" -ge "$(stat -c %s "$mnt/log")" ] || return 1; done
@@ -81,6 +82,7 @@ unmount_store
 mount_store || exit 1
 crosses "a daemon that is held up shows nobody anything else" "$mnt/crossed" --seconds "$((seconds / 4))" --quorumfs "$QUORUMFS"
 
+! is_over_etcd || finish # the rest does not use the mount
 crosses "ext4, or what the temporary directory is on, gives what it promises" "$work/ordinary" --seconds 8 --ordinary
 if [ "$(stat -f -c %T /dev/shm 2>/dev/null)" = tmpfs ] && shm=$(mktemp -d -p /dev/shm); then
   crosses "so does tmpfs" "$shm" --seconds 8 --ordinary

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 # The time of last reading would be a change of its own, at any moment.
-mount_store noatime || exit 1
+mount_store noatime && mount_witness || exit 1
 events=$mnt/.quorumfs/events
 
 # The changes since this was called last, without their timestamps.
@@ -17,9 +17,7 @@ news >/dev/null
 
 echo blue >"$mnt/colour"
 is "$(news)" "put colour" "a write that returned is there"
-is "$(tail -1 "$events" | cut -d ' ' -f 1)" \
-  "$(for i in 1 2 3 4 5; do sql "$i" "select timestamp from record where name = 'colour'"; done | sort -u)" \
-  "with the timestamp of the version"
+is "$(tail -1 "$events" | cut -d ' ' -f 1)" "$(stored timestamp colour)" "with the timestamp of the version"
 echo more >>"$mnt/colour"
 truncate -s 3 "$mnt/colour"
 : >"$mnt/colour"
@@ -59,7 +57,7 @@ rm "$mnt/t"
 echo hidden >&7
 exec 7>&-
 is "$(news | grep -v '^attr ')" "delete t" "an unlinked file that is still open is deleted, and no more is told of it"
-dir_times() { for i in 1 2 3 4 5; do sql "$i" "select mtime_ns from record where name = 'new'"; done | sort -u; }
+dir_times() { stored mtime_ns new; }
 stored=$(dir_times)
 echo x >"$mnt/new/x"
 news >/dev/null
@@ -68,13 +66,15 @@ within 60 stored_anew || not_ok "the times of a directory are stored"
 is "$(news)" "" "times of directories are no changes"
 
 # What is not acknowledged is not told.
-set_state 1 down && set_state 2 down && set_state 3 crash
-(echo refused >"$mnt/never") 2>/dev/null
-rm "$mnt/d/shade" 2>/dev/null
-for i in 1 2 3; do set_state $i up; done
-within 60 is_up 3
-within 60 bash -c "echo x >'$mnt/after'" 2>/dev/null
-is "$(news | grep -v '^put after')" "" "what was refused is not there"
+if has_nodes "what is refused while nodes are down"; then
+  set_state 1 down && set_state 2 down && set_state 3 crash
+  (echo refused >"$mnt/never") 2>/dev/null
+  rm "$mnt/d/shade" 2>/dev/null
+  for i in 1 2 3; do set_state $i up; done
+  within 60 is_up 3
+  within 60 bash -c "echo x >'$mnt/after'" 2>/dev/null
+  is "$(news | grep -v '^put after')" "" "what was refused is not there"
+fi
 
 # It grows, and readers follow it.
 timeout 600 tail -n 0 -s 0.1 -f "$events" >"$work/tail" 2>"$work/tail.err" &

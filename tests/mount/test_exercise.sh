@@ -29,7 +29,7 @@ run() { # NAME ARGUMENTS...
 # Files of a few chunks, of a few pages, and long ones; the last ones belong to an ordinary user.
 run chunks --seed "$seed" --seeds "$seeds" &
 run pages --seed $((seed + 1000)) --seeds "$seeds" --size 30000 &
-run long --seed $((seed + 2000)) --seeds $((seeds / 4)) --size 3000000 &
+run long --seed $((seed + 2000)) --seeds $(((seeds + 3) / 4)) --size 3000000 &
 mkdir "$mnt/user"
 if [ "$(id -u)" -eq 0 ]; then
   cp "$exercise" "$work/exercise"
@@ -44,7 +44,7 @@ if [ "$(id -u)" -eq 0 ]; then report user; else skip user "only root can become 
 # The daemon is another one each time; its process is noted for the trap that ends it.
 cat >"$work/remount" <<END
 #!/usr/bin/env bash
-"$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o store="$store",timeout=30000 "$mnt" >/dev/null || exit 1
+"$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000 "$mnt" >/dev/null || exit 1
 sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"
 END
 chmod 755 "$work/remount"
@@ -57,9 +57,10 @@ done <<END
 1050880027 30000
 END
 
-run mounts --seed $((seed + 4000)) --seeds $((seeds / 2)) --remount "$work/remount"
+run mounts --seed $((seed + 4000)) --seeds $(((seeds + 1) / 2)) --remount "$work/remount"
 report mounts
 
+has_nodes "nodes fail and return" || finish
 run faults --seed $((seed + 5000)) --seeds "$seeds" --faults "$mnt"
 report faults
 within 30 is_settled

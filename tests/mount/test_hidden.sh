@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Goal: names of keys stay where directories close them off, and no output of ours carries what a terminal would obey.
 . "$(dirname "$0")/../lib/tap.sh"
-request_timeout_ms=30000
+is_over_etcd || request_timeout_ms=30000
 mount_store allow_other || exit 1
 chmod 755 "$work"
 
@@ -19,7 +19,7 @@ until [ -s "$work/watch" ]; do "$QUORUMFS" put "$mnt/closed/secret$esc" y >/dev/
 wait "$watch"
 kill "$tail"
 
-for node in 1 2 3; do set_state "$node" crash; done
+lose_quorum
 fails_with 1 "Host is down" "a put fails" "$QUORUMFS" put "$mnt/closed/secret$esc" z
 "$QUORUMFS" put "$mnt/closed/secret$esc" z 2>"$work/put"
 "$QUORUMFS" get "$mnt/closed/none$esc" 2>"$work/get"
@@ -44,6 +44,6 @@ read_all() {
   done
 }
 others=$(read_all; as_other ls -R "$control" 2>/dev/null)
-has "$others" "replicas" "another user may read the status"
+has "$others" "CANNOT WRITE" "another user may read the status"
 if [[ $others == *secret* ]]; then not_ok "but no name in a closed directory" "$others"; else ok "but no name in a closed directory"; fi
 finish

@@ -141,6 +141,7 @@ for i in 1 2 3 4; do (for j in 1 2 3 4 5; do add_one || echo "failed" >>"$work/f
 wait "${counters[@]}"
 is "$(cat "$mnt/counter") $(cat "$work/failed" 2>/dev/null)" "20 " "four who count by compare-and-swap lose nothing"
 
+has_nodes "answers about nodes" || finish
 is "$("$QUORUMFS" nodes "$mnt" 2 down --json)" '{"node": 2, "state": "down"}' "nodes tells what became of a node"
 error 2 usage "nodes of one that is not there" nodes "$mnt" 9 up
 "$QUORUMFS" nodes "$mnt" 2 up

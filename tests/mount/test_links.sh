@@ -76,9 +76,11 @@ before=$(stat -c %s "$mnt/.quorumfs/events")
 echo two >>"$mnt/many/file"
 is "$(tail -c "+$((before + 1))" "$mnt/.quorumfs/events" | cut -d ' ' -f 2- | sort -u | grep -c '^put many/')" 100 "but by no more than 100"
 rm -r "$mnt/many"
-wait_for_tables
-node=$(for i in 1 2 3 4 5; do [ -L "$mnt/.quorumfs/nodes/$i/keys/n/again" ] && echo "$i"; done | head -n 1)
-is "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again")" "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again" | grep -x '/link/[0-9]*')" "a replica shows a name as what it is there"
+if has_nodes "a name in a replica"; then
+  wait_for_tables
+  node=$(for i in 1 2 3 4 5; do [ -L "$mnt/.quorumfs/nodes/$i/keys/n/again" ] && echo "$i"; done | head -n 1)
+  is "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again")" "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again" | grep -x '/link/[0-9]*')" "a replica shows a name as what it is there"
+fi
 passes "gc" q gc "$mnt"
 is "$(cat "$mnt/n/again")" changed "leaves it"
 
@@ -88,13 +90,17 @@ exec 8<>"$mnt/n/x"
 rm "$mnt/n/x" "$mnt/n/y"
 echo more >&8
 is "$(cat "/proc/$$/fd/8")" more "an open file without names goes on"
-passes "in a record of its own" test -n "$(records "dir = '/orphan'")"
+if has_nodes "the record of an open file"; then
+  passes "in a record of its own" test -n "$(records "dir = '/orphan'")"
+fi
 kill_daemon
 exec 8>&-
 mount_store || exit 1
 no_records() { [ -z "$(records "$1")" ]; }
-within 60 no_records "dir = '/orphan'"
-is "$(records "dir = '/orphan'")" "" "which is gone at the next start"
+if has_nodes "and its end"; then
+  within 60 no_records "dir = '/orphan'"
+  is "$(records "dir = '/orphan'")" "" "which is gone at the next start"
+fi
 
 # kill -9 in the middle: each name counts, and no file is without one.
 mkdir "$mnt/k"
@@ -135,6 +141,7 @@ is "$wrong" "" "killed in the middle of linking, names and counts agree"
 rm -rf "$mnt/k"
 is "$(python3 "$top/tests/mount/beside.py" names "$mnt/n" 8000 2>&1)" "" "a file that has lost one of two names is given another, beside others that look at it"
 passes "everything is removed" rm -rf "$mnt/n" "$mnt/t" "$mnt/t.rsync" "$mnt/t.more" "$mnt/g" "$mnt/g2" "$mnt/beside"
+has_nodes "records of files without names" || finish
 within 60 no_records "dir = '/link'"
 is "$(records "dir = '/link'")" "" "then no file is left without names"
 finish

@@ -5,8 +5,7 @@ entries=${ENTRIES:-50000}
 WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-$((500 + entries / 200))}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-load=${QUORUMFS%/*}/tests/bench/load
-diag "$("$load" "$store" 5 3 "$entries" 5 "$entries")"
+load_store "$entries" || exit 1
 mount_store cached_names=20000 || exit 1
 dir=$mnt/load/000
 resident_kib() { sed -n 's/^VmRSS:[^0-9]*\([0-9]*\) kB/\1/p' "/proc/$daemon/status"; }

@@ -51,19 +51,22 @@ is "$(cd "$mnt" && for ((i = 0; i < 30; i++)); do mkdir "$long" && cd "$long" ||
   "deeper than a path can tell"
 is "$(find "$mnt" -name file -printf '%d\n')" 31 "find gets there"
 is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 1 "watchers are told the whole path"
-replicas=0
-for i in 1 2 3 4 5; do
-  cd "$mnt/.quorumfs/nodes/$i/keys" || exit 1
-  for ((j = 0; j < 30; j++)); do cd "$long" || exit 1; done
-  [ ! -e file ] || replicas=$((replicas + 1))
-done 2>/dev/null
-cd "$work" || exit 1
-is "$replicas" 3 "and each replica shows what it has there"
-passes "the store is compared" "$QUORUMFS" repair "$mnt"
+if has_nodes "deep names in replicas"; then
+  replicas=0
+  for i in 1 2 3 4 5; do
+    cd "$mnt/.quorumfs/nodes/$i/keys" || exit 1
+    for ((j = 0; j < 30; j++)); do cd "$long" || exit 1; done
+    [ ! -e file ] || replicas=$((replicas + 1))
+  done 2>/dev/null
+  cd "$work" || exit 1
+  is "$replicas" 3 "and each replica shows what it has there"
+  passes "the store is compared" "$QUORUMFS" repair "$mnt"
+fi
 mv "$mnt/$long" "$mnt/short" && mv "$mnt/short" "$mnt/$long"
 passes "and rm -r" rm -r "$mnt/$long"
 unmount_store
 
+has_nodes "names of the directories of nodes" || finish
 store=$work/other
 disks=$work/$'donn\xe9es "gr\xc3\xbcn"'
 mkdir "$disks"

@@ -41,13 +41,15 @@ fi
 "${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$seconds" >"$work/result" 2>"$work/wrong" &
 traffic=$!
 passes "answered from memory: no replica was read for most of them ($asked were)" test "$asked" -lt 500
-set_state 1 down
-before=$(sed -n 's/^quorumfs_gets_total //p' "$mnt/.quorumfs/metrics")
-cat "$mnt/quiet" >/dev/null
-after=$(sed -n 's/^quorumfs_gets_total //p' "$mnt/.quorumfs/metrics")
-passes "a node that goes or comes makes the next get ask again" test "$after" -gt "$before"
-set_state 1 up
-within 60 is_up 1
+if has_nodes "a node goes and comes"; then
+  set_state 1 down
+  before=$(sed -n 's/^quorumfs_gets_total //p' "$mnt/.quorumfs/metrics")
+  cat "$mnt/quiet" >/dev/null
+  after=$(sed -n 's/^quorumfs_gets_total //p' "$mnt/.quorumfs/metrics")
+  passes "a node that goes or comes makes the next get ask again" test "$after" -gt "$before"
+  set_state 1 up
+  within 60 is_up 1
+fi
 
 quiet_key_is_read() {
   local i

@@ -41,6 +41,7 @@ done
 : >"$work/stop"
 wait "$writer"
 is "$(cat "$work/errors")" "" "no request failed"
+has_nodes "no node was given up" || finish
 is "$(grep -vc '^quorumfs: \(quorum: writes are possible\|serving .*\)$' "$work/log")" 0 "and no node was given up"
 is "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" 5 "all are up and in sync"
 unmount_store

@@ -230,18 +230,19 @@ mount_store timeout=30000 || exit 1
 is "$(find "$mnt/nested" | sort)" "$nested" "what is seen then is what is stored"
 rm -rf "$mnt/nested"
 
-# Ten thousand keys.
+# Ten thousand keys, or NAMES.
+names=${NAMES:-10000}
 mkdir "$mnt/many"
-for ((i = 0; i < 100; i++)); do mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done); done
-passes "a tree of 10,000 keys is renamed" rename2 none "$mnt/many" "$mnt/renamed"
-is "$(find "$mnt/renamed" -name 'f*' | wc -l)" 10000 "all of it"
+for ((i = 0; i < names / 100; i++)); do mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done); done
+passes "a tree of $names keys is renamed" rename2 none "$mnt/many" "$mnt/renamed"
+is "$(find "$mnt/renamed" -name 'f*' | wc -l)" "$names" "all of it"
 passes "in one step" not test -e "$mnt/many"
 
 unmount_store
-"${QUORUMFS%/*}/tests/bench/load" "$store" 5 3 20001 5 20001 >/dev/null || exit 1
+load_store $((2 * names + 1)) || exit 1
 mount_store timeout=2000 || exit 1
-is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with 20,001 files is renamed"
-is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 11120001 "all of it"
+is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with twice as many files is renamed"
+is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) "all of it"
 
 # What was deleted, or is elsewhere by now, does not come back with an older timestamp.
 old=$(date +%s%3N)

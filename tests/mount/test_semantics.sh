@@ -543,8 +543,10 @@ unmount_store
 mount_store || exit 1
 is "$(stat -c %i "$mnt/c")" "$inode" "a file has the same number at the next mount"
 
-echo settled >"$mnt/settled"
-if within 60 is_settled; then ok "what is put is settled by itself"; else not_ok "what is put is settled by itself"; fi
+if has_nodes "settling"; then
+  echo settled >"$mnt/settled"
+  if within 60 is_settled; then ok "what is put is settled by itself"; else not_ok "what is put is settled by itself"; fi
+fi
 
 # A listing is complete, or it fails.
 mkdir "$mnt/listed"
@@ -566,6 +568,7 @@ is "$(python3 "$work/log.py" "$mnt/log-of-a-command")" "NEW value
 NEW value
 appended" "an open reader sees what who opened with O_TRUNC writes later"
 
+has_nodes "nodes are down" || finish
 for i in 1 2; do set_state $i down; done
 is "$(ls "$mnt/listed" | wc -l)" 200 "with two nodes down a listing is complete"
 set_state 3 crash

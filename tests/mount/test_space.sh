@@ -168,14 +168,19 @@ done < <(limited 200 python3 "$work/space.py" "$mnt" 2>&1 || echo "not ok - the 
 
 rm -f "$mnt"/*
 "$QUORUMFS" gc "$mnt" >/dev/null
-within 60 eval '[ "$(chunk_bytes)" = 0 ]'
+is_over_etcd || within 60 eval '[ "$(chunk_bytes)" = 0 ]'
 head -c 8000000 /dev/urandom >"$mnt/big"
 nearly_all_bytes() { [ "$(chunk_bytes)" -ge 7900000 ]; }
-if within 60 nearly_all_bytes; then ok "bytes take space, but for a tail"; else not_ok "bytes take space, but for a tail" "$(chunk_bytes)"; fi
+if has_nodes "bytes in a replica"; then
+  if within 60 nearly_all_bytes; then ok "bytes take space, but for a tail"; else not_ok "bytes take space, but for a tail" "$(chunk_bytes)"; fi
+fi
 fallocate -p -o 0 -l 7000000 "$mnt/big"
 less_than_a_chunk_more() { [ "$(chunk_bytes)" -le 1065536 ]; }
-if within 60 less_than_a_chunk_more; then ok "holes give it back"; else not_ok "holes give it back" "$(chunk_bytes)"; fi
+if has_nodes "holes in a replica"; then
+  if within 60 less_than_a_chunk_more; then ok "holes give it back"; else not_ok "holes give it back" "$(chunk_bytes)"; fi
+fi
 is "$(head -c 7000000 "$mnt/big" | tr -d '\0' | wc -c)" 0 "and read as zeros"
+has_nodes "nodes are down" || finish
 set_state 1 down && set_state 2 crash
 fails_with 1 "Host is down" "without a quorum it fails" fallocate -p -o 0 -l 8000000 "$mnt/big"
 finish

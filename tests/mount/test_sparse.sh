@@ -72,7 +72,9 @@ passes "where its holes take nothing" test "$(blocks "$mnt/back/grown")" -le 128
 before=$(stat -c '%n %b' -- *)
 cd "$work" && unmount_store && mount_store && cd "$mnt/files" || exit 1
 is "$(stat -c '%n %b' -- *)" "$before" "it is the same at the next mount"
-seen=$(for node in 1 2 3 4 5; do stat -c %b "$mnt/.quorumfs/nodes/$node/keys/files/grown" 2>/dev/null; done | xargs)
-is "$seen" "1 1 1" "and in what each replica holds"
+if has_nodes "blocks in replicas"; then
+  seen=$(for node in 1 2 3 4 5; do stat -c %b "$mnt/.quorumfs/nodes/$node/keys/files/grown" 2>/dev/null; done | xargs)
+  is "$seen" "1 1 1" "and in what each replica holds"
+fi
 cd "$work" || exit 1
 finish

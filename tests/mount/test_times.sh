@@ -5,15 +5,15 @@
 request_timeout_ms=30000
 cd "$work" || exit 1
 
-mount_store nodes=3,replicas=3 || exit 1
+mount_store nodes=3,replicas=3 && mount_witness || exit 1
 utime() { # PATH ATIME_NS MTIME_NS
   python3 -c 'import os, sys; os.utime(sys.argv[1], ns=(int(sys.argv[2]), int(sys.argv[3])))' "$@"
 }
 times() { python3 -c 'import os, sys; s = os.stat(sys.argv[1]); print(s.st_atime_ns, s.st_mtime_ns)' "$1"; }
 atime_s() { stat -c %X "$1"; }
 atime_ns() { python3 -c 'import os, sys; print(os.stat(sys.argv[1]).st_atime_ns)' "$1"; }
-timestamps() { sql 1 "select timestamp from record where name = '$1'"; }
-stored_atime() { sql 1 "select atime_ns from record where name = '$1'"; }
+timestamps() { stored timestamp "$1"; }
+stored_atime() { stored atime_ns "$1"; }
 
 echo x >"$mnt/old"
 mkdir "$mnt/dir"
@@ -43,7 +43,7 @@ changed_ns=$(times "$mnt/changed" | cut -d ' ' -f 2)
 chmod 700 "$mnt/changed"
 ctime_ns() { python3 -c 'import os, sys; print(os.stat(sys.argv[1]).st_ctime_ns)' "$1"; }
 ctime=$(ctime_ns "$mnt/changed")
-is_stored() { [ "$(sql 1 "select mtime_ns from record where name = 'changed'")" = "$changed_ns" ]; }
+is_stored() { [ "$(stored mtime_ns changed)" = "$changed_ns" ]; }
 if within 60 is_stored; then ok "a directory's time of change is stored"; else not_ok "a directory's time of change is stored"; fi
 is "$(ctime_ns "$mnt/changed")" "$ctime" "which sets no later ctime back"
 utime "$mnt/changed" 0 7000000000000000000
@@ -69,7 +69,7 @@ is "$(timestamps k)" "$version" "as the same version: reading supersedes nothing
 within 60 is_settled
 "$QUORUMFS" put "$mnt/stamped" new --timestamp 9 >/dev/null
 cat "$mnt/stamped" >/dev/null
-within 60 eval '[ "$(stored_atime stamped)" != "$(sql 1 "select mtime_ns from record where name = '\''stamped'\''")" ]'
+within 60 eval '[ "$(stored_atime stamped)" != "$(stored mtime_ns stamped)" ]'
 is "$("$QUORUMFS" put "$mnt/stamped" newer --timestamp 10)" applied "a put with the next timestamp goes through after a read"
 chmod 600 "$mnt/k"
 cat "$mnt/k" >/dev/null
@@ -125,10 +125,12 @@ lost=$(
 is "$lost" "" "touch after a read wins"
 if within 60 eval '[ "$(stored_atime race)" = 1000000000000 ]'; then ok "and is what is stored"; else not_ok "and is what is stored" "$(stored_atime race)"; fi
 cat "$mnt/k" >/dev/null
-set_state 2 down && set_state 3 crash
-passes "without a quorum reads go on" cat "$mnt/new"
-for i in 2 3; do set_state $i up; done
-within 60 is_up 2 && within 60 is_up 3
+if has_nodes "nodes are down"; then
+  set_state 2 down && set_state 3 crash
+  passes "without a quorum reads go on" cat "$mnt/new"
+  for i in 2 3; do set_state $i up; done
+  within 60 is_up 2 && within 60 is_up 3
+fi
 cat "$mnt/race" >/dev/null
 unmount_store
 mount_store || exit 1

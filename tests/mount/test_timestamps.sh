@@ -25,8 +25,10 @@ second=$("$QUORUMFS" put "$mnt/tie" bbb --timestamp 7)
 third=$("$QUORUMFS" put "$mnt/tie" aaa --timestamp 7)
 within 60 is_settled
 has "$first $second $third" applied "ties are decided"
-is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie'"; done | sort | uniq -c | awk '{ print $1 }')" \
-  3 "every replica has the same winner of a tie"
+if has_nodes "a tie on every replica"; then
+  is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie'"; done | sort | uniq -c | awk '{ print $1 }')" \
+    3 "every replica has the same winner of a tie"
+fi
 is "$("$QUORUMFS" get "$mnt/tie")" "$(cat "$mnt/tie")" "which get and cat agree on"
 # Two values of one timestamp, both ways round: of one write, and sent in pieces.
 put_filled() { head -c "$3" /dev/zero | tr '\0' "$2" | "$QUORUMFS" put "$mnt/$1" - --timestamp 7 >/dev/null; }
@@ -50,10 +52,8 @@ is "$("$QUORUMFS" put "$mnt/tie" zzz --timestamp 7)" "superseded by 7" "against 
 echo plain >"$mnt/far"
 is "$(cat "$mnt/far")" plain "a plain write goes above a far-future timestamp"
 echo other >"$mnt/near"
-within 60 is_settled
-is "$(sql "$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'near'")" ] || echo "$i"; done | head -1)" \
-  "select timestamp > 0 and timestamp < 9000000000000000000 from record where name = 'near'")" 1 \
-  "which does not drag the clock along"
+near=$(getfattr --only-values --absolute-names -n user.quorumfs.timestamp "$mnt/near")
+passes "which does not drag the clock along" test "$near" -gt 0 -a "$near" -lt 9000000000000000000
 is "$("$QUORUMFS" put "$mnt/end" x --timestamp 18446744073709551615)" applied "the greatest timestamp"
 fails_with 1 "Value too large" "nothing is above it" bash -c "echo y > '$mnt/end'"
 fails_with 1 "Value too large" "nor is an empty value" bash -c ": > '$mnt/end'"

@@ -63,11 +63,15 @@ is "$(cut -d ' ' -f 2- "$work/watched")" $'put tmp/d/k\nput tmp/k\ndelete tmp/k'
 is "$(head -n 3 <&8)" "$(cat "$work/watched")" "events does, too"
 exec 8<&-
 kill "$tail"
-fails_with 1 "Permission denied" "nodes are the mounter's to switch" \
-  "${as_user[@]}" bash -c "echo down > '$mnt/.quorumfs/nodes/1/state'"
+if has_nodes "who may switch nodes"; then
+  fails_with 1 "Permission denied" "nodes are the mounter's to switch" \
+    "${as_user[@]}" bash -c "echo down > '$mnt/.quorumfs/nodes/1/state'"
+fi
 is "$("${as_user[@]}" "$QUORUMFS" get "$mnt/shared")" shared "get is for all"
 passes "status too" "${as_user[@]}" "$QUORUMFS" status "$mnt"
-fails_with 2 "Permission denied" "the store's files are not" "${as_user[@]}" ls "$store"
+if has_nodes "who may read their files"; then
+  fails_with 2 "Permission denied" "the store's files are not" "${as_user[@]}" ls "$store"
+fi
 fails_with 1 "only the user who mounted the store" "umount is not" "${as_user[@]}" "$QUORUMFS" umount "$mnt"
 fails_with 1 "only the user who mounted the store" "nor with --lazy" "${as_user[@]}" "$QUORUMFS" umount --lazy "$mnt"
 unmount_store

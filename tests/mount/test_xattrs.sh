@@ -10,12 +10,14 @@ get() { getfattr --only-values --absolute-names -n "user.quorumfs.$1" "$2"; }
 
 "$QUORUMFS" put "$k" blue --timestamp 42 >/dev/null
 is "$(get timestamp "$k")" 42 "timestamp"
-within 60 is_settled
-is "$(get replicas "$k" | tr ' ' '\n' | sed 's/^[1-5]=//' | sort | uniq -c | tr -s ' ')" " 3 42" "replicas: three nodes have it"
-for pair in $(get replicas "$k"); do
-  node=${pair%=*}
-  [ "$(sql "$node" "select timestamp <> 0 from record where name = 'k'")" = 1 ] || not_ok "node $node has no row"
-done
+if has_nodes "replicas"; then
+  within 60 is_settled
+  is "$(get replicas "$k" | tr ' ' '\n' | sed 's/^[1-5]=//' | sort | uniq -c | tr -s ' ')" " 3 42" "replicas: three nodes have it"
+  for pair in $(get replicas "$k"); do
+    node=${pair%=*}
+    [ "$(sql "$node" "select timestamp <> 0 from record where name = 'k'")" = 1 ] || not_ok "node $node has no row"
+  done
+fi
 before=$(date +%s)
 echo x >"$mnt/born"
 birth=$(get birthtime "$mnt/born")
@@ -38,14 +40,16 @@ printf d >>"$mnt/dir/moved"
 digest=$(get digest "$mnt/dir/linked")
 [[ $digest =~ ^[0-9a-f]{16}$ && $digest != "$abc" ]] && ok "an append changes it" || not_ok "an append changes it" "$digest"
 fails_with 1 "No such attribute" "a directory has no digest" get digest "$mnt/dir"
-node=$(get replicas "$k" | cut -d= -f1)
-set_state "$node" down
-has " $(get replicas "$k") " " $node=down " "a node that is down"
-echo green >"$k"
-three_have_it() { [ "$(get replicas "$k" | tr ' ' '\n' | grep -c "=$(get timestamp "$k")$")" = 3 ]; }
-within 60 three_have_it && ok "and who stands in for it" || not_ok "and who stands in for it" "$(get replicas "$k")"
-set_state "$node" up
-within 60 is_up "$node"
+if has_nodes "replicas of a node that is down"; then
+  node=$(get replicas "$k" | cut -d= -f1)
+  set_state "$node" down
+  has " $(get replicas "$k") " " $node=down " "a node that is down"
+  echo green >"$k"
+  three_have_it() { [ "$(get replicas "$k" | tr ' ' '\n' | grep -c "=$(get timestamp "$k")$")" = 3 ]; }
+  within 60 three_have_it && ok "and who stands in for it" || not_ok "and who stands in for it" "$(get replicas "$k")"
+  set_state "$node" up
+  within 60 is_up "$node"
+fi
 
 is "$(getfattr -m - -d --absolute-names "$k")" "" "they are never listed"
 for name in timestamp version digest birthtime replicas if-timestamp; do
@@ -121,10 +125,12 @@ for p in 1 2 3 4; do
   bash "$work/cas.sh" "$mnt/shell" "$QUORUMFS" &
   pids+=($!)
 done
-set_state 1 down
-set_state 2 crash
-set_state 1 up
-set_state 2 up
+if has_nodes "nodes come and go"; then
+  set_state 1 down
+  set_state 2 crash
+  set_state 1 up
+  set_state 2 up
+fi
 wait "${pids[@]}"
 is "$(cat "$mnt/shell")" 60 "parallel scripts count by compare-and-swap, with nodes that come and go"
 finish
