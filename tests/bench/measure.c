@@ -4,7 +4,8 @@
  *   measure KIND:WHERE OPERATION [--size BYTES] [--clients N] [--seconds S] [--count N] [--keys N]
  *   [--random] [--tag TEXT]
  *
- * KIND:WHERE is file:DIRECTORY, sqlite:FILE, engine:STORE, redis:PORT or etcd:PORT. OPERATION:
+ * KIND:WHERE is file:DIRECTORY, sqlite:FILE, engine:STORE, redis:PORT, etcd:PORT or grpc:URL.
+ * OPERATION:
  *   fill            makes the keys that the others use (not measured)
  *   get             of one of `keys` values, in turn or by lot
  *   missing         of a key that is not there
@@ -312,7 +313,7 @@ static int print_result(Client *clients, double seconds) {
 
 static const Target *find_target(const char *text) {
   const Target *all[] = {
-      &target_file,  &target_sqlite, &target_engine,
+      &target_file,  &target_sqlite, &target_engine, &target_grpc,
 #ifdef HAVE_HIREDIS
       &target_redis,
 #endif
@@ -327,6 +328,8 @@ static const Target *find_target(const char *text) {
 }
 
 static gboolean can(const Target *target, const char *operation) {
+  if (target->get == NULL)
+    return g_str_has_prefix(operation, "put");
   if (strcmp(operation, "stat") == 0)
     return target->stat != NULL;
   if (strcmp(operation, "pread") == 0)

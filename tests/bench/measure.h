@@ -39,6 +39,7 @@ typedef struct {
 extern const Target target_file;
 extern const Target target_sqlite;
 extern const Target target_engine;
+extern const Target target_grpc; /* has only `put` */
 #ifdef HAVE_HIREDIS
 extern const Target target_redis;
 #endif

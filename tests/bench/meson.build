@@ -3,7 +3,7 @@ load_exe = executable('load', 'load.c', dependencies: cluster_dep, include_direc
 # What run.sh measures with: redis and etcd where their client libraries are installed (run.sh installs them).
 hiredis_dep = dependency('hiredis', required: false)
 curl_dep = dependency('libcurl', required: false)
-measure_src = ['measure.c', 'measure_file.c', 'measure_sqlite.c', 'measure_engine.c']
+measure_src = ['measure.c', 'measure_file.c', 'measure_sqlite.c', 'measure_engine.c', 'measure_grpc.c']
 measure_args = []
 if hiredis_dep.found()
   measure_src += 'measure_redis.c'
@@ -14,5 +14,5 @@ if curl_dep.found()
   measure_args += '-DHAVE_CURL'
 endif
 executable('measure', measure_src, c_args: measure_args, include_directories: root_inc,
-  dependencies: [cluster_dep, sqlite_dep, json_dep, hiredis_dep, curl_dep])
+  dependencies: [cluster_dep, sqlite_dep, json_dep, hiredis_dep, curl_dep, etcd_libraries], link_with: etcd_lib)
 executable('minimal_fuse', 'minimal_fuse.c', dependencies: [fuse_dep, glib_dep])

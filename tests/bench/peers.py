@@ -202,6 +202,11 @@ class Etcd(Peer):
                                         env=environment, stdout=subprocess.DEVNULL,
                                         stderr=subprocess.DEVNULL).returncode == 0, self.name)
         self.target = f"etcd:{ports[0][0]}"
+        self.urls = [f"http://127.0.0.1:{client}" for client, _ in ports]
+
+    def leader(self):
+        lines = run("etcdctl", "--endpoints", ",".join(self.urls), "endpoint", "status").splitlines()
+        return next(line.split(", ")[0] for line in lines if line.split(", ")[4] == "true")
 
 
 class Gluster(Mounted):

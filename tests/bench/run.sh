@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # run.sh - measures quorumfs and its peers side by side (bench.py), or with the first argument `scale` what quorumfs
-# costs as it grows (scale.py). Installs what is missing, builds.
+# costs as it grows (scale.py), with `etcd` what the etcd engine costs (shared.py).
+# Installs what is missing, builds.
 set -eu
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
 top=$(cd -- "$here/../.." && pwd)
 build=${QUORUMFS_BUILD_DIR:-$top/build}
 program=bench.py
-if [ "${1-}" = scale ]; then
-  program=scale.py
-  shift
-fi
+case ${1-} in
+scale) program=scale.py && shift ;;
+etcd) program=shared.py && shift ;;
+esac
 
 # shellcheck source=tests/lib/packages.sh
 . "$top/tests/lib/packages.sh"

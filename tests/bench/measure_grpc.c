@@ -1,0 +1,85 @@
+/* measure_grpc.c - etcd by a plain gRPC client: a put is one transaction of one comparison and one
+ * write. It is the least that a put of the etcd engine can cost. There are only puts. */
+#include "measure.h"
+
+#include "cluster/etcd/client/rpc.h"
+
+#include <string.h>
+
+typedef struct {
+  GMainContext *context;
+  Dialer *dialer;
+  GrpcChannel *channel;
+  gboolean is_answered, is_applied;
+} Client;
+
+static gpointer client_connect(const char *url) {
+  static const QfsEtcdConfig no_tls;
+  Dialer *dialer = dialer_new(url, &no_tls, NULL);
+  if (dialer == NULL)
+    return NULL;
+  Client *client = g_new0(Client, 1);
+  client->context = g_main_context_new();
+  g_main_context_push_thread_default(client->context);
+  client->dialer = dialer;
+  client->channel = grpc_channel_new(dialer);
+  grpc_channel_open(client->channel);
+  g_main_context_pop_thread_default(client->context);
+  return client;
+}
+
+static void client_disconnect(gpointer connection) {
+  Client *client = connection;
+  g_main_context_push_thread_default(client->context);
+  grpc_channel_free(client->channel);
+  dialer_free(client->dialer);
+  g_main_context_pop_thread_default(client->context);
+  g_main_context_unref(client->context);
+  g_free(client);
+}
+
+static void answered(const GrpcResult *result, gpointer user_data) {
+  Client *client = user_data;
+  RPC_AUTO Pb__TxnResponse *response = rpc_unpack(&pb__txn_response__descriptor, result);
+  client->is_answered = TRUE;
+  client->is_applied = response != NULL && response->succeeded;
+  if (!client->is_applied)
+    g_printerr("the transaction failed: %s\n", result->reason);
+}
+
+static GBytes *pack_put(const char *key, const char *value, gsize size) {
+  Pb__Compare compare = PB__COMPARE__INIT, *compares = &compare;
+  Pb__PutRequest put = PB__PUT_REQUEST__INIT;
+  Pb__RequestOp op = PB__REQUEST_OP__INIT, *ops = &op;
+  Pb__TxnRequest txn = PB__TXN_REQUEST__INIT;
+  compare.key = put.key = (ProtobufCBinaryData){strlen(key), (guint8 *)key};
+  compare.result = PB__COMPARE__RESULT__LESS;
+  compare.target = PB__COMPARE__TARGET__MOD;
+  compare.with_case = PB__COMPARE__WITH_MOD_REVISION;
+  compare.mod_revision = G_MAXINT64;
+  put.value = (ProtobufCBinaryData){size, (guint8 *)value};
+  op.put = &put;
+  txn.n_compare = txn.n_success = 1;
+  txn.compare = &compares;
+  txn.success = &ops;
+  return rpc_pack(&txn.base);
+}
+
+static gboolean client_put(gpointer connection, const char *key, const char *value, gsize size,
+                           gboolean durable) {
+  static const char *const no_metadata[] = {NULL};
+  Client *client = connection;
+  g_autoptr(GBytes) message = pack_put(key, value, size);
+  const GrpcRequest request = {
+      .method = ETCD_METHOD("KV/Txn"), .message = message, .func = answered, .user_data = client};
+  client->is_answered = FALSE;
+  g_main_context_push_thread_default(client->context);
+  grpc_call(client->channel, &request, no_metadata);
+  while (!client->is_answered)
+    g_main_context_iteration(client->context, TRUE);
+  g_main_context_pop_thread_default(client->context);
+  return client->is_applied;
+}
+
+const Target target_grpc = {
+    .name = "grpc", .connect = client_connect, .disconnect = client_disconnect, .put = client_put};

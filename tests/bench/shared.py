@@ -1,0 +1,151 @@
+"""shared.py: the etcd engine beside the embedded one, GlusterFS, and a plain client of the same etcd.
+
+All run at once, and follow one another in each round. A figure is the median of its rounds.
+"""
+import argparse
+import concurrent.futures
+import contextlib
+import io
+import json
+import os
+import statistics
+import sys
+import tarfile
+import tempfile
+import time
+import types
+
+import peers
+import report
+from cases import Case
+from measuring import Progress, measure
+
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+DEFAULT, LEASES, EMBEDDED, GLUSTER, GRPC = "over etcd", "read_leases", "embedded", "GlusterFS", "gRPC"
+GET, PUT = Case("get", "get, hot, µs", "get", []), Case("put", "put over a value, µs", "put", [])
+CLONE, TAR = "git clone, s", "tar x, s"
+
+
+class Embedded(peers.Quorumfs):
+    name = EMBEDDED
+
+
+class Host(peers.Quorumfs):
+    def __init__(self, work, build, name, options):
+        self.name = name
+        super().__init__(work, build)
+        self.options = options
+
+    def requests(self):
+        time.sleep(1.5)  # the status is a snapshot
+        with open(os.path.join(self.mount, ".quorumfs/status.json")) as file:
+            return json.load(file)["requests"]
+
+
+def started(stack, peer):
+    stack.callback(peer.stop)
+    peer.start()
+    return peer
+
+
+def seconds(*command):
+    began = time.monotonic()
+    peers.run(*command)
+    return time.monotonic() - began
+
+
+def make_archive(path, files):
+    """Files of 1 KiB, 100 in a directory."""
+    with tarfile.open(path, "w") as archive:
+        for i in range(files):
+            info = tarfile.TarInfo(f"{i // 100}/{i}")
+            info.size, info.mtime = 1024, int(time.time()) - 60
+            archive.addfile(info, io.BytesIO(os.urandom(info.size)))
+
+
+def measure_all(given, work, mounts, client):
+    """{title: {name of a peer: [figure of each round]}}"""
+    figures = {title: {} for title in (GET.title, PUT.title, CLONE, TAR)}
+    archive, repository = os.path.join(work, "files.tar"), os.path.join(work, "repository")
+    make_archive(archive, given.files)
+    peers.run("git", "clone", "--bare", "--depth=1", "file://" + TOP, repository)
+    for peer in mounts:
+        measure(given.build, peer, GET, "fill")
+    short = ([(GET, peer) for peer in mounts] + [(PUT, peer) for peer in mounts + [client]]) * 5
+    progress = Progress((len(short) + len(mounts)) * given.rounds)
+    for case, peer in short * given.rounds:
+        figures[case.title].setdefault(peer.name, []).append(measure(given.build, peer, case)["median_us"])
+        progress.step(f"{case.id}: {peer.name}")
+    for peer in mounts * given.rounds:
+        place = tempfile.mkdtemp(dir=peer.mount)
+        for title, command in ((CLONE, ["git", "clone", "file://" + repository, place + "/clone"]),
+                               (TAR, ["tar", "-C", place, "-xf", archive])):
+            figures[title].setdefault(peer.name, []).append(seconds(*command))
+        progress.step(f"git and tar: {peer.name}")
+    progress.end()
+    return figures
+
+
+def fill_directory(directory, names):
+    def write(i):
+        with open(os.path.join(directory, str(i)), "w") as file:
+            file.write("value")
+    os.mkdir(directory)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(write, range(names)))
+
+
+def print_figures(figures):
+    columns = [DEFAULT, LEASES, EMBEDDED, GLUSTER, GRPC]
+    median = {(title, name): statistics.median(rounds)
+              for title, row in figures.items() for name, rounds in row.items()}
+    report.print_table([[title] + [report.number(median[title, name]) if name in row else "" for name in columns]
+                        for title, row in figures.items()], [""] + columns)
+    print()
+    ratios = [(GET.title, LEASES, EMBEDDED, " (target: 1.2)")]
+    ratios += [(PUT.title, own, GRPC, " (target: 1.5)") for own in (DEFAULT, LEASES)]
+    ratios += [(title, own, other, "") for title in (CLONE, TAR) for own in (DEFAULT, LEASES)
+               for other in (GLUSTER, EMBEDDED)]
+    for title, own, other, target in ratios:
+        if (title, other) in median:
+            print(f"{title.rpartition(',')[0]}: {own} / {other} = "
+                  f"{report.number(median[title, own] / median[title, other])}{target}")
+
+
+def run(given, stack):
+    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-shared-", dir=given.dir))
+    url = started(stack, peers.Etcd(work, given.build)).leader()  # all ask the same member
+
+    def host(name, options):
+        return started(stack, Host(work, given.build, name, f"engine=etcd,endpoints={url},{options}"))
+    mounts = [host(DEFAULT, "prefix=/default"), host(LEASES, "prefix=/leases,read_leases"),
+              started(stack, Embedded(work, given.build))]
+    try:
+        mounts.append(started(stack, peers.Gluster(work, given.build)))
+    except peers.Unavailable as why:
+        print(f"without {GLUSTER}: {why}", file=sys.stderr)
+    print_figures(measure_all(given, work, mounts, types.SimpleNamespace(name=GRPC, target="grpc:" + url)))
+    fill_directory(os.path.join(mounts[1].mount, "listed"), given.names)
+    lister = host("lister", "prefix=/leases")
+    before = lister.requests()
+    took = seconds("ls", "-l", os.path.join(lister.mount, "listed"))
+    print(f"ls -l of {given.names:,} names by a new host: {lister.requests() - before} requests "
+          f"(target: 25 for 10,000), {report.number(took)} s")
+    print(f"load at the end: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors")
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="run.sh etcd", description=__doc__.partition(": ")[2])
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--files", type=int, default=3000, help="that tar unpacks (3000)")
+    parser.add_argument("--names", type=int, default=10000, help="that ls lists (10000)")
+    parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
+    parser.add_argument("--build", required=True, help=argparse.SUPPRESS)
+    try:
+        with contextlib.ExitStack() as stack:
+            run(parser.parse_args(), stack)
+    except peers.Unavailable as why:
+        sys.exit(str(why))
+
+
+main()
