@@ -117,6 +117,7 @@ not_over_etcd = {
     'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim'],
+  'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
     'size'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
