@@ -196,7 +196,7 @@ typedef struct {
   /* Sets the listener; NULL: none. On return the former one is not called any more. */
   void (*listen)(QfsEngine *engine, QfsForeignFunc func, gpointer user_data);
   /* Was the caller told of all changes of `key` that a system call has to see which began at
-   * `since_us` (as in QfsRequest)? Negative: no, submit a CONFIRM. Else yes; and that stays so for
+   * `since_us` (as in QfsRequest)? Negative: no, submit a GET. Else yes; and that stays so for
    * so many microseconds, for which the kernel may keep it. Takes only a leaf lock. */
   gint64 (*current_us)(QfsEngine *engine, const char *key, gint64 since_us);
   /* Has this host lost a lock on the file of this number? Takes only a leaf lock. */

@@ -78,9 +78,6 @@ typedef enum {
 
   /* Only the engine of a shared store serves these (shared.h). */
 
-  /* Ends when the listener was told of all changes of `key` that were acknowledged at `since_us`.
-   * One small request serves all that wait, and confirms all other keys, too. */
-  QFS_REQUEST_CONFIRM,
   /* This host has a file open whose last name another host removed. `record` is its last version,
    * whole, and `key` is "/orphan/NUMBER". The file goes on there, for all hosts that keep it, until
    * each has sent a REMOVE of that key. Output: `record`. QFS_STALE: its bytes are gone. */

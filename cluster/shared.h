@@ -9,8 +9,8 @@
  *      that key before the listener has returned.
  *
  * The user of the engine promises:
- *  S4. It answers from its own memory only if `current_us` allows that, or after a
- *      QFS_REQUEST_CONFIRM.
+ *  S4. It answers from its own memory only if `current_us` allows that. Else it sends a GET.
+ *      One small request serves all GETs that wait, and confirms all other keys, too.
  *  S5. The listener only forgets, and never waits for a request. A new version is shown only after
  *      a request has answered with it: until then another host may still show the old one.
  */

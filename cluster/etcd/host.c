@@ -50,7 +50,7 @@ void etcd_host_tick(EtcdHost *host, gboolean is_tight) {
   step(host);
 }
 
-/* `events` NULL: the mirror has missed commits. Returns whether this session made the commit. */
+/* `events` NULL: the mirror has missed commits. TRUE: a request of this session made it. */
 static gboolean follow_commit(EtcdHost *host, GArray *events) {
   const EtcdHead head = etcd_head_read(&host->mirror);
   const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
@@ -60,8 +60,9 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
     etcd_tell_listener(&host->audience, events, head.note);
   etcd_locks_follow(&host->locks, events);
   etcd_visibility_add(&host->visibility, events, &head);
+  const gboolean is_own = etcd_requester_of(&head) == host->session.id;
   g_bytes_unref(head.note);
-  return head.commit.placement == host->session.id;
+  return is_own;
 }
 
 static void follow(GArray *events, gpointer data) {
@@ -95,8 +96,6 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
   switch (request->type) {
   case QFS_REQUEST_GET:
     return &etcd_call_get;
-  case QFS_REQUEST_CONFIRM:
-    return &etcd_call_confirm;
   case QFS_REQUEST_READ:
     return &etcd_call_read;
   case QFS_REQUEST_SEEK:
@@ -183,7 +182,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
 }
 
 gboolean etcd_host_is_ready(EtcdHost *host) {
-  return host->session.id != 0 || host->session.is_full;
+  return host->session.id != 0 || host->session.full_us != 0;
 }
 
 void etcd_host_close(EtcdHost *host) {

@@ -36,7 +36,7 @@ static gboolean is_in_touch(const EtcdHost *host) {
   const gint64 confirmed_us = host->mirror.confirmed_us;
   const gint64 patience_ms = (gint64)host->config->etcd.lease_s * 500 + host->config->timeout_ms;
   const gint64 heard_us = MAX(confirmed_us, host->awake_since_us);
-  return host->session.is_full || host->stepped_us < host->session.valid_until_us ||
+  return host->session.full_us != 0 || host->stepped_us < host->session.valid_until_us ||
          host->stepped_us < heard_us + patience_ms * 1000;
 }
 

@@ -180,7 +180,6 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
   case QFS_REQUEST_SCRUB:
     qfs_op_scrub(c, request);
     break;
-  case QFS_REQUEST_CONFIRM:
   case QFS_REQUEST_KEEP:
   case QFS_REQUEST_LOCK:
     g_assert_not_reached(); /* for shared stores only */

@@ -28,5 +28,7 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   directed_listing_add();
   directed_storage_add();
   directed_hosts_add();
+  if (path != NULL || list) /* they take longer, and are a test of their own */
+    directed_etcd_add();
   return g_test_run();
 }

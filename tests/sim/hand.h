@@ -147,6 +147,7 @@ void directed_chunks_add(void);
 void directed_listing_add(void);
 void directed_storage_add(void);
 void directed_hosts_add(void);
+void directed_etcd_add(void);
 void directed_one_node_add(void);
 void directed_slow_add(void);
 void directed_rest_add(void);

@@ -1,5 +1,5 @@
 # The store once more, with its rules breakable by name (storage/broken.h).
-breakable = static_library('breakable', storage_sources, cluster_sources, c_args: '-DQFS_BREAKABLE',
+breakable = static_library('breakable', storage_sources, cluster_sources, etcd_host_sources, c_args: '-DQFS_BREAKABLE',
   dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 sim = executable('sim',
   'main.c', 'jobs.c', 'story.c', 'scenario.c', 'queue.c', 'trace.c', 'env_sim.c', 'daemon.c', 'disk.c', 'disk_rot.c',
@@ -11,6 +11,7 @@ sim = executable('sim',
   'directed_catchup.c', 'directed_chunks.c',
   'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_sizes.c', 'directed_directories.c',
   'directed_storage.c', 'hosts.c', 'hosts_model.c', '../lib/kv_table.c',
+  'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/judge.c',
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 
 # Every 20th seed runs on SQLite. Longer campaigns are run by hand: tests/sim/run.sh.
@@ -21,5 +22,6 @@ test('unlimited faults', sim, args: ['--tap', 'unlimited', '--unlimited', '--see
 test('mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
   env: {'SIM': sim.full_path()}, suite: 'sim', protocol: 'tap', timeout: 1800, is_parallel: false)
 test('directed', sim, args: ['--directed', '--tap', 'directed'], suite: 'sim', protocol: 'tap', timeout: 120)
+test('hosts over etcd', sim, args: ['--scenario', '/etcd', '--tap', 'directed'], suite: 'sim', protocol: 'tap', timeout: 900)
 test('same seed, same trace', sim, args: ['--tap', 'same'],
   suite: 'sim', protocol: 'tap', timeout: 120, is_parallel: false)

@@ -84,13 +84,6 @@ static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {
   return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_own_write_covered);
 }
 
-gboolean etcd_read_leases_is_writing(EtcdReadLeases *leases, const char *key) {
-  g_mutex_lock(&leases->lock);
-  const gboolean is_writing = is_writing_locked(leases, key);
-  g_mutex_unlock(&leases->lock);
-  return is_writing;
-}
-
 gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key) {
   g_mutex_lock(&leases->lock);
   const gboolean covers =

@@ -35,7 +35,7 @@ typedef struct {
 
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session);
 void etcd_read_leases_clear(EtcdReadLeases *leases);
-/* D2. The listener was told of `events`; `is_own`: they are a commit of this session. */
+/* D2. The listener was told of `events`; `is_own`: a request of this session made them. */
 void etcd_read_leases_follow(EtcdReadLeases *leases, const GArray *events, gboolean is_own);
 void etcd_read_leases_step(EtcdReadLeases *leases);
 /* Have others waited for a whole lease for this host to acknowledge? */
@@ -48,7 +48,6 @@ void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 
 void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guint names);
 /* D3. `delta` is 1 before a write of `key` is sent, and -1 when its outcome was reported. */
 void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int delta);
-gboolean etcd_read_leases_is_writing(EtcdReadLeases *leases, const char *key);
 
 gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key);
 /* As QfsEngineOps.current_us. */

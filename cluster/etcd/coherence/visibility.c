@@ -18,6 +18,11 @@ static void hidden_free(gpointer data) {
   g_free(hidden);
 }
 
+guint64 etcd_requester_of(const EtcdHead *head) {
+  const gboolean has_note = g_bytes_get_size(head->note) > 0;
+  return has_note || BROKEN(etcd_collector_not_awaited) ? head->commit.placement : 0;
+}
+
 void etcd_visibility_clear(EtcdVisibility *visibility) {
   g_queue_clear_full(&visibility->hidden, hidden_free);
 }
@@ -30,7 +35,7 @@ void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdH
   *hidden = (Hidden){.revision = mirror->head, .since_us = etcd_now_us(mirror->io)};
   if (events != NULL) {
     hidden->events = g_array_ref(events);
-    hidden->writer = head->commit.placement;
+    hidden->writer = etcd_requester_of(head);
     hidden->note = g_bytes_ref(head->note);
   } else {
     etcd_session_fence(visibility->session);

@@ -2,8 +2,8 @@
  *
  * Invariants
  *  V1. A commit is visible when all earlier ones are, and each host that had a read lease on one of
- *      its directories has acknowledged it, or has lost that lease. Its writer need not
- *      acknowledge it (read_leases.h D3).
+ *      its directories has acknowledged it, or has lost that lease. The host whose
+ *      request made it need not acknowledge it (read_leases.h D3).
  *  V2. No answer and no event shows a commit before it is visible. That holds for readers as for
  *      the writer; else one host would show the new version, and then another one the old.
  *  V3. A host that has missed commits does not know their directories. It puts its guard, and each
@@ -23,6 +23,9 @@ typedef struct {
   const EtcdAudience *audience;
   GQueue hidden; /* commits that are not visible yet, the oldest first */
 } EtcdVisibility;
+
+/* The session whose request made the commit; 0: none did, as of the collector's commits. */
+guint64 etcd_requester_of(const EtcdHead *head);
 
 void etcd_visibility_clear(EtcdVisibility *visibility);
 /* The mirror has applied `events`, which put `head`. NULL: it has missed commits. */

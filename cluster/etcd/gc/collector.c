@@ -46,7 +46,7 @@ static gboolean is_on_duty(const EtcdCollector *collector) {
   const EtcdSession *session = collector->commits->session;
   const EtcdSlot *first = etcd_mirror_next(session->mirror, ETCD_SEATS, NULL);
   return collector->command.is_running ||
-         (first != NULL ? etcd_session_of(first->key) == session->id : session->is_full);
+         (first != NULL ? etcd_session_of(first->key) == session->id : session->full_us != 0);
 }
 
 /* ---- garbage ---- */

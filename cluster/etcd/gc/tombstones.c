@@ -63,7 +63,7 @@ gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits) 
   if (tombstones->future != NULL)
     count_outcome(tombstones);
   if (!etcd_session_may_write(commits->session))
-    return commits->session->is_full;
+    return commits->session->full_us != 0;
   EtcdTxn *txn = next_removal(tombstones, commits->session->mirror->io);
   if (txn != NULL) {
     tombstones->in_future = txn->then->len;

@@ -26,7 +26,8 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
     etcd_get(txn->then, ETCD_NUMBERS, NULL);
     numbers->future = etcd_send(numbers->io, txn);
   }
-  numbers->is_full = numbers->future->reply.outcome == ETCD_NO_SPACE;
+  if (numbers->future->reply.outcome == ETCD_NO_SPACE)
+    numbers->full_us = numbers->future->sent_us;
   const EtcdReply *reply = etcd_await_ok(&numbers->future);
   if (reply == NULL)
     return;

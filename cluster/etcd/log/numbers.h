@@ -9,7 +9,7 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdIo *io;
   EtcdFuture *future;
-  gboolean is_full; /* etcd has no space to give a block */
+  gint64 full_us; /* when etcd last had no space to give a block; 0: never */
   GMutex lock;
   guint64 next, end; /* lock */
   guint64 spare;     /* lock: the first number of the next block; 0: none */

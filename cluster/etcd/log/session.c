@@ -62,7 +62,7 @@ static void extend(EtcdSession *session, const EtcdFuture *future) {
   const gint64 from_us = BROKEN(etcd_lease_from_reply) ? future->done_us : future->sent_us;
   if (session->lease == 0)
     session->lease = future->reply.lease;
-  session->is_full = FALSE;
+  session->full_us = 0;
   session->valid_until_us = from_us + ttl_us * TRUSTED_PERCENT / 100;
   session->renew_us = from_us + ttl_us / RENEWALS_PER_LEASE;
 }
@@ -89,7 +89,7 @@ static void keep_lease(EtcdSession *session, gboolean may_renew) {
     extend(session, session->of_lease);
     etcd_drop(&session->of_lease);
   } else {
-    session->is_full = reply->outcome == ETCD_NO_SPACE;
+    session->full_us = reply->outcome == ETCD_NO_SPACE ? session->of_lease->sent_us : 0;
     etcd_await_ok(&session->of_lease);
   }
 }

@@ -25,9 +25,9 @@ typedef struct {
   guint64 id; /* the lease, once the mirror has the guard; else 0 */
   guint64 epoch;
   _Atomic gint64 valid_until_us;
-  gboolean is_full; /* etcd has no space for a session */
-  guint64 count;    /* of sessions so far */
-  QfsClock clock;   /* its id is that of the seat */
+  gint64 full_us; /* when etcd last had no space for a session; 0: it has given one since */
+  guint64 count;  /* of sessions so far */
+  QfsClock clock; /* its id is that of the seat */
 
   /* private */
   gint64 lease, renew_us;

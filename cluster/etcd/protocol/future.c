@@ -2,7 +2,7 @@
 #include "cluster/etcd/protocol/future.h"
 
 #define PAUSE_US 20000
-#define PAUSE_WHILE_FULL_US 500000
+#define PAUSE_WHILE_FULL_US 200000
 
 void etcd_note_fault(EtcdIo *io, const char *format, ...) {
   va_list args;

@@ -117,7 +117,9 @@ void etcd_call_leave_line(EtcdCall *call) {
 }
 
 gboolean etcd_call_may_commit(EtcdCall *call) {
-  if (call->host->session.is_full)
+  if (call->host->session.full_us >= call->since_us)
     etcd_call_answer(call, QFS_NO_SPACE);
-  return call->request != NULL && etcd_session_may_write(&call->host->session);
+  /* A commit at the deadline would turn a refusal into an unknown outcome. */
+  return call->request != NULL && call->host->stepped_us < call->deadline_us &&
+         etcd_session_may_write(&call->host->session);
 }

@@ -65,7 +65,7 @@ struct EtcdCall {
   GList link; /* in host->calls */
 };
 
-extern const EtcdCallKind etcd_call_get, etcd_call_confirm; /* get.c */
+extern const EtcdCallKind etcd_call_get;                    /* get.c */
 extern const EtcdCallKind etcd_call_change;                 /* change.c */
 extern const EtcdCallKind etcd_call_list;                   /* list.c */
 extern const EtcdCallKind etcd_call_read, etcd_call_seek;   /* read.c */

@@ -1,12 +1,10 @@
-/* get.c - GET and CONFIRM: answers from the mirror, under a read lease or once it is confirmed. */
+/* get.c - GET: answers from the mirror, under a read lease or once it is confirmed. */
 #include "cluster/etcd/requests/transaction.h"
 
 static gboolean is_confirmed(EtcdCall *call) {
   const gint64 stale_us = (gint64)call->host->config->etcd.stale_reads_ms * 1000;
   return etcd_mirror_confirm(&call->host->mirror, call->since_us - stale_us);
 }
-
-/* ---- GET ---- */
 
 typedef struct {
   EtcdCall call;
@@ -39,27 +37,3 @@ static void clear_get(EtcdCall *call) {
 }
 
 const EtcdCallKind etcd_call_get = {sizeof(Get), step_get, clear_get};
-
-/* ---- CONFIRM ---- */
-
-typedef struct {
-  EtcdCall call;
-  gboolean is_confirmed;
-  gint64 revision;
-} Confirm;
-
-/* The listener is not told of this host's own write: the answer to that has to come first. */
-static void step_confirm(EtcdCall *call) {
-  Confirm *confirm = (Confirm *)call;
-  EtcdReadLeases *leases = &call->host->read_leases;
-  const char *key = call->request->key;
-  if (!confirm->is_confirmed) {
-    etcd_read_leases_note_read(leases, key, call->since_us);
-    confirm->is_confirmed = etcd_read_leases_cover(leases, key) || is_confirmed(call);
-    confirm->revision = etcd_read_leases_is_writing(leases, key) ? call->host->mirror.head : 0;
-  }
-  if (confirm->is_confirmed && etcd_call_may_show(call, confirm->revision))
-    etcd_call_answer(call, QFS_OK);
-}
-
-const EtcdCallKind etcd_call_confirm = {sizeof(Confirm), step_confirm, NULL};

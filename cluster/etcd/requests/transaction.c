@@ -156,7 +156,7 @@ static gboolean ask_number(QfsTxn *txn, guint64 *out) {
   EtcdNumbers *numbers = &t->call->host->numbers;
   if (t->number == 0)
     t->number = etcd_numbers_take(numbers);
-  if (t->number == 0 && numbers->is_full)
+  if (t->number == 0 && numbers->full_us >= t->call->since_us)
     return qfs_txn_refuse(txn, QFS_NO_SPACE);
   *out = t->number;
   t->waits |= *out == 0;

@@ -1,0 +1,364 @@
+/* clients.c - programs on the hosts. Each has one request under way, and pauses between two.
+ *
+ * OPEN reads as fs/ does: from memory, by the promises of shared.h.
+ */
+#include "world.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+static void take_turn(Sim *sim, gpointer data);
+
+static SimRandom *random_of(const Client *client) {
+  return &client->host->world->random;
+}
+
+static void pause_client(Client *client) {
+  World *world = client->host->world;
+  world_at(world, sim_random_spread(&world->random, 100, world->mix->pause_ms_max * MS), take_turn,
+           client);
+}
+
+/* ---- memory ---- */
+
+void clients_listen(const QfsForeignWrite *writes, guint n, gpointer data) {
+  Host *host = data;
+  host->generation++;
+  host->gaps += n == 0;
+  host->world->tally->gaps += n == 0 && host->product->mirror.gaps > 1;
+  if (n == 0)
+    g_hash_table_remove_all(host->memory);
+  for (guint i = 0; i < n; i++)
+    g_hash_table_remove(host->memory, writes[i].key);
+  if (n == 1 && writes->after == NULL && writes->before->kind == QFS_KIND_VALUE) {
+    g_assert_true(writes->is_whole);
+    qfs_record_unref(host->removed);
+    host->removed = qfs_record_ref(writes->before);
+  }
+}
+
+static void remember(Host *host, const Op *op) {
+  const QfsRequest *request = op->request;
+  const gboolean is_file =
+      request->status == QFS_OK && strcmp(request->record->key, request->key) == 0;
+  if (op->generation == host->generation && (is_file || request->status == QFS_NOT_FOUND))
+    g_hash_table_insert(host->memory, g_strdup(request->key),
+                        is_file ? qfs_record_ref(request->record) : NULL);
+}
+
+/* ---- answers ---- */
+
+static void close_value(Client *client) {
+  if (client->opened != NULL && client->is_pinned)
+    etcd_host_unpin(client->host->product, client->opened->object);
+  g_clear_pointer(&client->opened, qfs_record_unref);
+}
+
+static void open_value(Client *client, const Op *op) {
+  client->opened = qfs_record_ref(op->request->record);
+  client->opened_us = op->begun_us;
+  client->is_pinned = sim_random_percent(random_of(client), 50);
+  if (client->is_pinned)
+    etcd_host_pin(client->host->product, client->opened->object);
+}
+
+static void go_on_after_success(Client *client, const Op *op) {
+  World *world = client->host->world;
+  const QfsRequest *request = op->request;
+  const QfsRecord *record = request->record;
+  world->tally->done[op->action]++;
+  if (op->action == MKDIR)
+    world->directories[1 + sim_random_below(&world->random, DIRECTORIES - 1)] = record->number;
+  if (op->action == STAGE && (request->flags & QFS_WRITE_STAGE)) {
+    client->object = request->object;
+    g_byte_array_append(client->staged, g_bytes_get_data(request->data, NULL),
+                        g_bytes_get_size(request->data));
+  }
+  if (op->action == LOCK && request->lock.mode != QFS_LOCK_NONE)
+    client->locked_at = client->host->product->mirror.applied;
+  if (op->action == GET && client->opened == NULL && !qfs_object_is_none(record->object))
+    open_value(client, op);
+  if (request->type == QFS_REQUEST_KEEP)
+    client->kept = g_strdup(request->key);
+}
+
+static void answered(QfsRequest *request, gpointer data) {
+  Op *op = data;
+  Client *client = op->client;
+  Host *host = client->host;
+  g_assert_false(op->is_answered);
+  op->is_answered = TRUE;
+  host->world->busy--;
+  judge_answer(op);
+  if (op->action == ACTIONS)
+    return;
+  if (request->type == QFS_REQUEST_GET)
+    remember(host, op);
+  if (op->action >= PUT && op->action <= LINK) {
+    host->generation++;
+    g_hash_table_remove(host->memory, request->key);
+    g_hash_table_remove(host->memory, request->key2 != NULL ? request->key2 : "");
+  }
+  if (request->status == QFS_OK)
+    go_on_after_success(client, op);
+  if (op->action == READ)
+    close_value(client);
+  client->seen = qfs_record_exists(request->record) ? request->record->timestamp : 0;
+  pause_client(client);
+}
+
+/* ---- requests ---- */
+
+/* ACTIONS: it must not fail. */
+static void submit(Client *client, Action action, QfsRequest *request) {
+  World *world = client->host->world;
+  Op *op = g_new(Op, 1);
+  *op = (Op){client,
+             action,
+             request,
+             .generation = client->host->generation,
+             .floor = world->floor,
+             .begun_us = world->now_us};
+  if (request->type == QFS_REQUEST_KEEP)
+    op->version = qfs_record_ref(request->record);
+  request->done = answered;
+  request->user_data = op;
+  request->now_ns = world->now_us * 1000;
+  g_ptr_array_add(world->ops, op);
+  world->busy++;
+  etcd_host_submit(client->host->product, request);
+  judge_note_commits(client->host);
+}
+
+void op_free(gpointer data) {
+  Op *op = data;
+  qfs_txn_reset(&op->expected, NULL);
+  qfs_record_unref(op->version);
+  qfs_request_free(op->request);
+  g_free(op);
+}
+
+static char *draw_key(World *world) {
+  const char name[] = {(char)('a' + sim_random_below(&world->random, world->mix->names)), '\0'};
+  return qfs_key_in(world->directories[sim_random_below(&world->random, DIRECTORIES)], name);
+}
+
+static gsize draw_size(World *world) {
+  const gboolean is_long = sim_random_percent(&world->random, world->mix->long_percent);
+  return 1 + sim_random_below(&world->random, is_long                           ? 3 * QFS_CHUNK_SIZE
+                                              : world->mix->weight[APPEND] > 20 ? 8
+                                                                                : 400);
+}
+
+static GBytes *draw_bytes(World *world, gsize size) {
+  static guint64 noise[QFS_CHUNK_SIZE];
+  for (guint i = G_N_ELEMENTS(noise); noise[0] == 0; i--)
+    noise[i - 1] = sim_mix(i);
+  return g_bytes_new_static((char *)noise + sim_random_below(&world->random, sizeof noise - size),
+                            size);
+}
+
+static QfsRequest *draw_request(Client *client, Action action) {
+  enum { WHOLE = QFS_WRITE_CREATE | QFS_WRITE_REPLACE };
+  static const struct {
+    QfsRequestType type;
+    guint flags;
+  } shapes[ACTIONS] = {
+      [GET] = {QFS_REQUEST_GET, 0},
+      [OPEN] = {QFS_REQUEST_GET, 0},
+      [LIST] = {QFS_REQUEST_LIST, 0},
+      [READ] = {QFS_REQUEST_READ, 0},
+      [PUT] = {QFS_REQUEST_WRITE, WHOLE},
+      [PUT_AT] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_TIMESTAMP},
+      [CREATE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_EXCLUSIVE},
+      [SWAP] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_IF_TIMESTAMP},
+      [APPEND] = {QFS_REQUEST_WRITE, QFS_WRITE_CREATE | QFS_WRITE_APPEND},
+      [PATCH] = {QFS_REQUEST_WRITE, 0},
+      [PUNCH] = {QFS_REQUEST_WRITE, QFS_WRITE_ZERO},
+      [TRUNCATE] = {QFS_REQUEST_SETATTR, 0},
+      [STAGE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_STAGED},
+      [UNLINK] = {QFS_REQUEST_REMOVE, QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY},
+      [DELETE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_ANY},
+      [MKDIR] = {QFS_REQUEST_CREATE, 0},
+      [RMDIR] = {QFS_REQUEST_REMOVE, QFS_REMOVE_DIRECTORY},
+      [RENAME] = {QFS_REQUEST_RENAME, 0},
+      [EXCHANGE] = {QFS_REQUEST_RENAME, QFS_RENAME_EXCHANGE},
+      [LINK] = {QFS_REQUEST_LINK, 0},
+      [LOCK] = {QFS_REQUEST_LOCK, QFS_LOCK_WAIT},
+      [KEEP] = {QFS_REQUEST_KEEP, 0},
+      [GC] = {QFS_REQUEST_GC, 0},
+  };
+  World *world = client->host->world;
+  QfsRequest *request = qfs_request_new(shapes[action].type, NULL, NULL, NULL);
+  request->key = action == LIST ? qfs_dir_text(world->directories[1]) : draw_key(world);
+  request->flags = shapes[action].flags;
+  request->if_timestamp = client->seen;
+  request->timestamp =
+      ((guint64)world->now_us / MS << QFS_CLOCK_MS_SHIFT) + (world->ops->len << 8) + 200;
+  request->limit = 2;
+  request->kind = QFS_KIND_DIRECTORY;
+  request->mask = QFS_ATTR_SIZE;
+  request->attr =
+      (QfsAttr){.mode = action == MKDIR ? S_IFDIR : S_IFREG, .size = draw_size(world) - 1};
+  request->offset = action == PATCH || action == PUNCH ? draw_size(world) : 0;
+  request->length = action == PUNCH ? draw_size(world) : action == READ ? G_MAXUINT32 : 0;
+  if (action >= PUT && action <= PATCH)
+    request->data = draw_bytes(world, draw_size(world));
+  if (action >= RENAME && action <= LINK)
+    request->key2 = draw_key(world);
+  return request;
+}
+
+/* These fit a drawn request to what the client has. FALSE: it is not to be submitted. */
+
+static gboolean fit_open(Client *client, QfsRequest *request) {
+  Host *host = client->host;
+  gpointer record;
+  if (!g_hash_table_lookup_extended(host->memory, request->key, NULL, &record) ||
+      etcd_host_current_us(host->product, request->key, 0) < 0)
+    return TRUE;
+  host->world->tally->from_memory++;
+  judge_remembered(host->world, request->key, record);
+  return FALSE;
+}
+
+static gboolean fit_read(Client *client, QfsRequest *request) {
+  if (client->opened == NULL || (client->is_pinned && sim_random_percent(random_of(client), 70)))
+    return FALSE;
+  request->record = qfs_record_ref(client->opened);
+  request->offset = sim_random_below(random_of(client), (guint)client->opened->attr.size);
+  return TRUE;
+}
+
+static gboolean fit_stage(Client *client, QfsRequest *request) {
+  World *world = client->host->world;
+  if (client->staged == NULL)
+    client->staged = g_byte_array_new();
+  request->object = client->object;
+  if (client->staged->len % QFS_CHUNK_SIZE == 0) {
+    request->flags = QFS_WRITE_STAGE;
+    request->offset = client->staged->len;
+    request->data = draw_bytes(world, sim_random_percent(&world->random, 40) ? QFS_CHUNK_SIZE
+                                                                             : draw_size(world));
+    return TRUE;
+  }
+  request->staged_size = client->staged->len;
+  request->staged_digest = qfs_digest(client->staged->data, client->staged->len);
+  judge_add_content(world, request->staged_digest,
+                    g_byte_array_free_to_bytes(g_steal_pointer(&client->staged)));
+  client->object = (QfsObjectId){0};
+  return TRUE;
+}
+
+static gboolean fit_lock(Client *client, QfsRequest *request) {
+  const gboolean takes = client->locked == 0;
+  request->number = takes ? 1 + sim_random_below(random_of(client), LOCKED_FILES) : client->locked;
+  request->lock = (QfsLock){takes ? QFS_LOCK_EXCLUSIVE : QFS_LOCK_NONE,
+                            .owner = (guint64)(client - client->host->clients)};
+  client->locked = takes ? request->number : 0;
+  client->locked_at = 0;
+  return TRUE;
+}
+
+/* It keeps a removed file, appends to it, and lets it go. */
+static gboolean fit_keep(Client *client, QfsRequest *request) {
+  World *world = client->host->world;
+  g_clear_pointer(&request->key, g_free);
+  if (client->kept == NULL) {
+    request->record = g_steal_pointer(&client->host->removed);
+    if (request->record != NULL)
+      request->key = g_strdup_printf(QFS_ORPHAN_DIR "/%" G_GUINT64_FORMAT, request->record->number);
+  } else if (world->has_clients && sim_random_percent(&world->random, 70)) {
+    request->type = QFS_REQUEST_WRITE;
+    request->flags = QFS_WRITE_APPEND;
+    request->key = g_strdup(client->kept);
+    request->data = draw_bytes(world, draw_size(world));
+  } else {
+    request->type = QFS_REQUEST_REMOVE;
+    request->key = g_steal_pointer(&client->kept);
+  }
+  return request->key != NULL;
+}
+
+static Action draw_action(World *world) {
+  const guint *weight = world->mix->weight;
+  guint sum = 0;
+  for (Action action = 0; action < ACTIONS; action++)
+    sum += weight[action];
+  Action action = 0;
+  for (guint roll = sim_random_below(&world->random, sum); roll >= weight[action]; action++)
+    roll -= weight[action];
+  return action;
+}
+
+/* At the end of the run it gives back what it has. ACTIONS: nothing is left. */
+static Action next_action(Client *client) {
+  if (client->host->world->has_clients)
+    return draw_action(client->host->world);
+  etcd_host_discard(client->host->product, client->object);
+  return client->locked != 0      ? LOCK
+         : client->kept != NULL   ? KEEP
+         : client->opened != NULL ? READ
+                                  : ACTIONS;
+}
+
+static void take_turn(Sim *sim, gpointer data) {
+  static gboolean (*const fit[ACTIONS])(Client *, QfsRequest *) = {[OPEN] = fit_open,
+                                                                   [READ] = fit_read,
+                                                                   [STAGE] = fit_stage,
+                                                                   [LOCK] = fit_lock,
+                                                                   [KEEP] = fit_keep};
+  Client *client = data;
+  if (!client->host->is_dead && host_defers(client->host, take_turn, client))
+    return;
+  const Action action = client->host->is_dead ? ACTIONS : next_action(client);
+  if (action == ACTIONS) {
+    client->host->world->busy--;
+    return;
+  }
+  QfsRequest *request = draw_request(client, action);
+  if (fit[action] == NULL || fit[action](client, request)) {
+    submit(client, action, request);
+  } else {
+    qfs_request_free(request);
+    pause_client(client);
+  }
+}
+
+void clients_probe(Host *host) {
+  World *world = host->world;
+  g_autoptr(GArray) rows = server_rows(world->server, ETCD_ENTRIES, G_MAXINT64);
+  for (guint i = 0; i < rows->len; i++) {
+    const char *key = etcd_key_file(g_array_index(rows, EtcdRow, i).key);
+    g_autoptr(QfsRecord) record = judge_record(world, key, world->server->revision);
+    if (qfs_object_is_none(record->object) || qfs_key_is_in(key, QFS_ORPHAN_DIR))
+      continue;
+    QfsRequest *read = draw_request(host->clients, READ);
+    read->record = g_steal_pointer(&record);
+    submit(host->clients, ACTIONS, read);
+  }
+  QfsRequest *put = qfs_request_new(QFS_REQUEST_WRITE, "probe", NULL, NULL);
+  put->flags = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
+  put->data = draw_bytes(world, 1);
+  submit(host->clients, ACTIONS, put);
+}
+
+void clients_start(Host *host) {
+  host->memory =
+      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)qfs_record_unref);
+  for (guint i = 0; i < CLIENTS; i++) {
+    host->clients[i].host = host;
+    host->world->busy++;
+    pause_client(&host->clients[i]);
+  }
+}
+
+void clients_free(Host *host) {
+  for (guint i = 0; i < CLIENTS; i++) {
+    qfs_record_unref(host->clients[i].opened);
+    g_clear_pointer(&host->clients[i].staged, g_byte_array_unref);
+    g_free(host->clients[i].kept);
+  }
+  qfs_record_unref(host->removed);
+  g_hash_table_unref(host->memory);
+}

@@ -1,0 +1,409 @@
+/* judge.c - checks the hosts against the history of the server.
+ *
+ * The rules of files are tested elsewhere (hosts.c). Here they run once more, on the true state:
+ *  J1. A commit writes what its rule decides at that revision. A request commits at most once.
+ *  J2. A request that failed has not committed, and never does, unless it said QFS_UNKNOWN.
+ *  J3. Answers are linearizable: each is right at a revision no older than any shown before its
+ *      request began. That includes what is shown from memory.
+ *  J4. A version has the bytes that were written to it. A reader is given the time to finish.
+ *  J5. Two hosts never have one lock. A host commits only while it has had its locks throughout.
+ *  J6. Watchers get all events in one order, and a writer gets its own before its answer.
+ *  J7. In the end there is no garbage, and no piece is missing.
+ */
+#include "world.h"
+
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/values/chunk_map.h"
+#include "cluster/files/files.h"
+
+#include <string.h>
+
+void judge_init(World *world) {
+  world->judged = world->floor = world->server->revision;
+  world->commits = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  world->contents =
+      g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, (GDestroyNotify)g_bytes_unref);
+  world->events = g_array_new(FALSE, FALSE, sizeof(QfsChange));
+}
+
+void judge_clear(World *world) {
+  g_hash_table_unref(world->commits);
+  g_hash_table_unref(world->contents);
+  g_array_unref(world->events);
+}
+
+static guint count_rows(const World *world, const char *table, gint64 revision) {
+  g_autoptr(GArray) rows = server_rows(world->server, table, revision);
+  return rows->len;
+}
+
+QfsRecord *judge_record(const World *world, const char *key, gint64 revision) {
+  GBytes *entry = server_value(world->server, etcd_file_key(ETCD_ENTRIES, key).text, revision);
+  GBytes *dead = server_value(world->server, etcd_file_key(ETCD_TOMBSTONES, key).text, revision);
+  GBytes *tail = server_value(world->server, etcd_file_key(ETCD_TAILS, key).text, revision);
+  g_assert_true((entry == NULL || dead == NULL) && (entry != NULL || tail == NULL));
+  if (entry == NULL && dead == NULL)
+    return NULL;
+  gboolean is_whole;
+  QfsRecord *record = etcd_record_decode(key, entry ? entry : dead, tail, revision, &is_whole);
+  g_assert_true(record != NULL && is_whole && etcd_has_tail_apart(record) == (tail != NULL));
+  return record;
+}
+
+/* ---- kv.h at one revision of the server ---- */
+
+typedef struct {
+  QfsTxn txn;
+  const World *world;
+  gint64 revision;
+  const QfsRecord *result; /* has what the host chose: timestamp and number. May be NULL */
+  GPtrArray *records;
+} Past;
+
+static gboolean past_get(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
+  Past *past = (Past *)txn;
+  for (guint i = 0; i < n; i++)
+    g_ptr_array_add(past->records,
+                    (gpointer)(out[i] = judge_record(past->world, keys[i], past->revision)));
+  return TRUE;
+}
+
+static gboolean past_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
+  const Past *past = (Past *)txn;
+  GBytes *place =
+      server_value(past->world->server, etcd_key(ETCD_PLACES, number).text, past->revision);
+  *out = NULL;
+  if (place == NULL)
+    return TRUE;
+  EtcdReader in = etcd_reader(place);
+  g_autofree char *key = etcd_read_text(&in);
+  g_assert_true(qfs_txn_get(txn, key, out) && qfs_record_exists(*out) && (*out)->number == number);
+  return TRUE;
+}
+
+static gboolean past_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
+  const Past *past = (Past *)txn;
+  g_autofree char *dir = qfs_dir_text(number);
+  *out = count_rows(past->world, etcd_directory_table(ETCD_ENTRIES, dir).text, past->revision) == 0;
+  return TRUE;
+}
+
+static gboolean past_timestamp(QfsTxn *txn, guint64 *out) {
+  *out = ((Past *)txn)->result != NULL ? ((Past *)txn)->result->timestamp : 1;
+  return TRUE;
+}
+
+static gboolean past_number(QfsTxn *txn, guint64 *out) {
+  *out = ((Past *)txn)->result != NULL ? ((Past *)txn)->result->number : 1;
+  return TRUE;
+}
+
+static gint64 past_wall_ns(QfsTxn *txn) {
+  return 0;
+}
+
+static void past_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {}
+
+/* The caller resets the result. */
+static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) {
+  static const QfsTxnOps questions = {
+      past_get,       NULL,        past_directory, past_is_empty,
+      past_timestamp, past_number, past_wall_ns,   past_name_chunks};
+  g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  Past past = {{.ops = &questions}, op->client->host->world, revision, result, records};
+  QfsRequest request = *op->request;
+  request.record = op->version;
+  qfs_txn_reset(&past.txn, &request);
+  qfs_files_decide(&past.txn);
+  past.txn.request = NULL;
+  return past.txn;
+}
+
+static gboolean is_same(const QfsRecord *a, const QfsRecord *b) {
+  if (a == NULL || b == NULL)
+    return a == b;
+  return strcmp(a->key, b->key) == 0 && a->kind == b->kind && a->number == b->number &&
+         a->timestamp == b->timestamp && a->digest == b->digest && a->attr.size == b->attr.size &&
+         a->attr.nlink == b->attr.nlink && g_bytes_equal(a->tail, b->tail);
+}
+
+/* ---- J4 ---- */
+
+void judge_add_content(World *world, guint64 digest, GBytes *content) {
+  g_hash_table_insert(world->contents, g_memdup2(&digest, sizeof digest), content);
+}
+
+static void follow_content(World *world, const QfsRequest *request, const QfsTxnWrite *write) {
+  const gsize size = write->record->attr.size;
+  guint8 *bytes = g_malloc0(size + 1);
+  gsize len = 0;
+  if (qfs_record_exists(write->base) && !qfs_is_replacing_write(request)) {
+    const void *old =
+        g_bytes_get_data(g_hash_table_lookup(world->contents, &write->base->digest), &len);
+    memcpy(bytes, old, MIN(len, size));
+  }
+  const gsize offset = request->flags & QFS_WRITE_APPEND ? len : request->offset;
+  if (request->data != NULL)
+    memcpy(bytes + offset, g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data));
+  else
+    memset(bytes + offset, 0, request->length);
+  judge_add_content(world, write->record->digest, g_bytes_new_take(bytes, size));
+}
+
+static void judge_gone(const World *world, const Op *op) {
+  const QfsRecord *record = op->request->record;
+  const Server *server = world->server;
+  g_autoptr(QfsRecord) present = judge_record(world, record->key, server->revision);
+  g_assert_false(is_same(present, record));
+  gboolean was_patched = FALSE;
+  for (gint64 revision = (gint64)record->seq; revision <= server->revision; revision++) {
+    GBytes *write =
+        server_value(server, etcd_object_key(ETCD_OBJECTS, record->object).text, revision);
+    was_patched |= write != NULL && !g_bytes_equal(write, record->spans);
+  }
+  const gint64 delay_us = op->client->host->config.etcd.garbage_delay_s * 1000 * MS;
+  const gboolean is_late = world->now_us > op->client->opened_us + delay_us - 100 * MS;
+  g_assert_true(!world->mix->is_calm || (is_late && (was_patched || !op->client->is_pinned)));
+}
+
+static void judge_read(const World *world, const Op *op) {
+  const QfsRequest *request = op->request;
+  if (request->status == QFS_STALE) {
+    judge_gone(world, op);
+    return;
+  }
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  gsize size;
+  const guint8 *bytes =
+      g_bytes_get_data(g_hash_table_lookup(world->contents, &request->record->digest), &size);
+  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data),
+                  bytes + request->offset, size - request->offset);
+}
+
+/* ---- commits ---- */
+
+void judge_note_commits(Host *host) {
+  for (const GList *link = host->product->calls.head; link != NULL; link = link->next) {
+    const EtcdCall *call = link->data;
+    if (call->kind == &etcd_call_change && call->commit != NULL && call->request != NULL &&
+        call->commit->future->sent_us == host->world->now_us)
+      g_hash_table_insert(host->world->commits,
+                          g_strdup(etcd_object_key("", call->commit->name).text),
+                          call->request->user_data);
+  }
+}
+
+static gboolean is_of(const World *world, const Host *host, const char *key, gint64 revision) {
+  g_autoptr(GArray) seats = server_rows(world->server, ETCD_SEATS, revision);
+  const char *name = host->config.etcd.host_name;
+  g_autoptr(GBytes) value = g_bytes_new_static(name, strlen(name));
+  for (guint i = 0; i < seats->len; i++)
+    if (etcd_session_of(g_array_index(seats, EtcdRow, i).key) == etcd_session_of(key))
+      return g_bytes_equal(g_array_index(seats, EtcdRow, i).value, value);
+  return FALSE;
+}
+
+static void judge_lock(const World *world, Client *client, gint64 revision) {
+  const EtcdKey table = etcd_table(ETCD_LOCKS, client->locked);
+  g_assert_cmpuint(count_rows(world, table.text, revision), ==, 1);
+  for (; client->locked_at < revision; client->locked_at++) {
+    g_autoptr(GArray) rows = server_rows(world->server, table.text, client->locked_at);
+    g_assert_true(rows->len == 0 || is_of(world, client->host, g_array_index(rows, EtcdRow, 0).key,
+                                          client->locked_at));
+  }
+}
+
+static QfsRecord *result_of(const World *world, const Op *op, gint64 revision) {
+  const char *key = op->request->key2 != NULL ? op->request->key2 : op->request->key;
+  g_autoptr(QfsRecord) record = judge_record(world, key, revision);
+  g_autofree char *file = qfs_record_is_link(record) ? qfs_record_link_target(record) : NULL;
+  return file != NULL ? judge_record(world, file, revision) : g_steal_pointer(&record);
+}
+
+static void judge_commit(World *world, Op *op, gint64 revision) {
+  g_assert_cmpint(op->committed, ==, 0);
+  g_assert_true(!op->is_answered || op->request->status == QFS_UNKNOWN);
+  g_autoptr(QfsRecord) result = result_of(world, op, revision);
+  op->committed = revision;
+  op->expected = decide_at(op, revision - 1, result);
+  g_assert_cmpuint(op->expected.n_writes, >, 0);
+  for (guint i = 0; i < op->expected.n_writes; i++) {
+    const QfsRecord *expected = op->expected.writes[i].record;
+    g_autoptr(QfsRecord) stored = judge_record(world, expected->key, revision);
+    g_assert_true(
+        is_same(stored, expected->key[0] == '/' && !qfs_record_exists(expected) ? NULL : expected));
+  }
+  if (op->expected.plan != NULL)
+    follow_content(world, op->request, &op->expected.writes[0]);
+  g_clear_pointer(&op->expected.plan, qfs_plan_free);
+  op->events_end =
+      g_array_append_vals(world->events, op->expected.events, op->expected.n_events)->len;
+  for (guint i = 0; i < CLIENTS; i++)
+    if (op->client->host->clients[i].locked_at != 0)
+      judge_lock(world, &op->client->host->clients[i], revision);
+}
+
+/* What no request has written: only files without a name go, and tombstones with nothing below. */
+static void judge_collected(const World *world, const EtcdRow *event) {
+  if (g_str_has_prefix(event->key, ETCD_ENTRIES))
+    g_assert_true(event->value == NULL && qfs_key_is_in(etcd_key_file(event->key), QFS_ORPHAN_DIR));
+  if (!g_str_has_prefix(event->key, ETCD_TOMBSTONES))
+    return;
+  g_autoptr(QfsRecord) tombstone =
+      judge_record(world, etcd_key_file(event->key), event->revision - 1);
+  g_autofree char *dir = qfs_dir_text(tombstone->number);
+  g_assert_cmpuint(
+      count_rows(world, etcd_directory_table(ETCD_TOMBSTONES, dir).text, event->revision), ==, 0);
+}
+
+void judge_revision(World *world, gint64 revision) {
+  const GArray *events = world->server->history->pdata[revision];
+  const EtcdRow *head = etcd_event_of(events, ETCD_HEAD);
+  EtcdReader in = head != NULL ? etcd_reader(head->value) : (EtcdReader){0};
+  QfsObjectId name = {.placement = etcd_read_number(&in)};
+  name.unique = etcd_read_number(&in);
+  Op *op = g_hash_table_lookup(world->commits, etcd_object_key("", name).text);
+  if (op != NULL)
+    judge_commit(world, op, revision);
+  for (guint i = 0; op == NULL && i < events->len; i++)
+    judge_collected(world, &g_array_index(events, EtcdRow, i));
+  for (guint file = 1; op == NULL && head != NULL && file <= LOCKED_FILES; file++)
+    g_assert_cmpuint(count_rows(world, etcd_table(ETCD_LOCKS, file).text, revision), <=, 1);
+}
+
+/* ---- answers ---- */
+
+static gboolean is_listing_at(const World *world, const QfsRequest *request, gint64 revision) {
+  g_autoptr(GArray) rows =
+      server_rows(world->server, etcd_directory_table(ETCD_ENTRIES, request->key).text, revision);
+  if (request->entries->len != MIN(rows->len, request->limit) ||
+      request->more != (rows->len > request->limit))
+    return FALSE;
+  for (guint i = 0; i < request->entries->len; i++) {
+    const EtcdRow *row = &g_array_index(rows, EtcdRow, i);
+    g_autoptr(QfsRecord) entry =
+        etcd_record_decode(etcd_key_file(row->key), row->value, NULL, 0, NULL);
+    if (!is_same(entry, request->entries->pdata[i]))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static gboolean is_right_at(const World *world, const Op *op, gint64 revision) {
+  const QfsRequest *request = op->request;
+  if (request->type == QFS_REQUEST_LIST)
+    return is_listing_at(world, request, revision);
+  QfsTxn txn = decide_at(op, revision, NULL);
+  /* POSIX allows either error for a rename that has both faults. */
+  const gboolean has_both = txn.status == QFS_NOT_EMPTY && request->status == QFS_INVALID;
+  const gboolean is_right = txn.n_writes == 0 && (txn.status == request->status || has_both) &&
+                            is_same(txn.record, request->record);
+  qfs_txn_reset(&txn, NULL);
+  return is_right;
+}
+
+void judge_remembered(World *world, const char *key, const QfsRecord *record) {
+  for (gint64 revision = world->floor;; revision++) {
+    g_assert_cmpint(revision, <=, world->server->revision); /* J3 */
+    g_autoptr(QfsRecord) stored = judge_record(world, key, revision);
+    if (is_same(qfs_record_exists(stored) ? stored : NULL, record))
+      return;
+  }
+}
+
+/* TRUE: the request has failed, and was allowed to. */
+static gboolean judge_failure(World *world, const Op *op) {
+  const QfsStatus status = op->request->status;
+  const gboolean is_too_late = op->request->type == QFS_REQUEST_KEEP && status == QFS_STALE;
+  if (status != QFS_NO_QUORUM && status != QFS_UNKNOWN && status != QFS_NO_SPACE &&
+      status != QFS_IO && !is_too_late)
+    return FALSE;
+  const gboolean has_lost_lock = etcd_locks_count_lost(&op->client->host->product->locks) > 0;
+  if (!is_too_late && (world->mix->is_calm || op->action == ACTIONS))
+    g_assert_cmpstr(qfs_status_name(status), ==, qfs_status_name(QFS_OK));
+  g_assert_true(status != QFS_IO || has_lost_lock || world->rot_us >= op->begun_us ||
+                op->action == STAGE);
+  g_assert_true(op->committed == 0 || status == QFS_UNKNOWN); /* J2 */
+  world->tally->failed++;
+  world->tally->done_unknown += op->committed != 0;
+  world->tally->locks_lost += has_lost_lock;
+  return TRUE;
+}
+
+static gboolean has_rule(const QfsRequest *request) {
+  return request->type != QFS_REQUEST_LOCK && request->type != QFS_REQUEST_GC &&
+         !(request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE)) &&
+         !(request->type == QFS_REQUEST_REMOVE && request->key[0] == '/');
+}
+
+void judge_answer(Op *op) {
+  const Host *host = op->client->host;
+  World *world = host->world;
+  const QfsRequest *request = op->request;
+  gint64 revision = op->floor;
+  if (judge_failure(world, op))
+    return;
+  if (op->committed != 0) {
+    g_assert_true(request->status == QFS_OK && is_same(request->record, op->expected.record));
+    g_assert_cmpuint(request->offset, ==, op->expected.offset);
+    g_assert_true(host->next_event >= op->events_end || host->gaps > 0); /* J6 */
+    revision = op->committed;
+  } else if (request->type == QFS_REQUEST_READ) {
+    judge_read(world, op);
+  } else if (has_rule(request)) {
+    for (; !is_right_at(world, op, revision); revision++)
+      g_assert_cmpint(revision, <, world->server->revision); /* J3 */
+  }
+  world->floor = MAX(world->floor, revision);
+}
+
+void judge_event(const QfsChange *change, gpointer data) {
+  Host *host = data;
+  const GArray *events = host->world->events;
+  const guint first = host->next_event;
+  for (;;) {
+    g_assert_cmpuint(host->next_event, <, events->len);
+    const QfsChange *next = &g_array_index(events, QfsChange, host->next_event++);
+    if (next->kind == change->kind && next->record->timestamp == change->record->timestamp &&
+        strcmp(next->record->key, change->record->key) == 0 &&
+        g_strcmp0(next->former_key, change->former_key) == 0)
+      break;
+  }
+  if (host->next_event > first + 1)
+    g_assert_cmpuint(host->gaps--, >, 0);
+}
+
+/* ---- J7; clients_probe has read the values ---- */
+
+static guint count_pieces(const World *world, QfsObjectId object) {
+  g_autoptr(GArray) rows =
+      server_rows(world->server, etcd_object_table(ETCD_REGIONS, object).text, G_MAXINT64);
+  g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+  GByteArray *list = g_byte_array_new();
+  for (guint i = 0; i < rows->len; i++) {
+    g_autofree EtcdRegion *region = etcd_region_decode(i, g_array_index(rows, EtcdRow, i).value);
+    etcd_piece_list_add(list, region, NULL);
+  }
+  g_autoptr(GBytes) sealed = etcd_seal(list);
+  etcd_piece_list_read(sealed, object, names);
+  return names->len;
+}
+
+void judge_garbage(World *world) {
+  const gint64 now = world->server->revision;
+  g_autoptr(GArray) rows = server_rows(world->server, ETCD_ENTRIES, now);
+  guint files = 0, objects = 0, pieces = 0;
+  for (guint i = 0; i < rows->len; i++) {
+    g_autoptr(QfsRecord) record =
+        judge_record(world, etcd_key_file(g_array_index(rows, EtcdRow, i).key), now);
+    g_assert_false(qfs_key_is_in(record->key, QFS_ORPHAN_DIR));
+    files += !qfs_record_is_link(record);
+    objects += !qfs_object_is_none(record->object);
+    pieces += count_pieces(world, record->object);
+  }
+  g_assert_cmpuint(count_rows(world, ETCD_PLACES, now), ==, files);
+  g_assert_cmpuint(count_rows(world, ETCD_OBJECTS, now), ==, objects);
+  g_assert_cmpuint(count_rows(world, ETCD_PIECES, now) + g_tree_nnodes(world->bucket), ==, pieces);
+  g_assert_cmpuint(count_rows(world, ETCD_GARBAGE, now), ==, count_rows(world, ETCD_GUARDS, now));
+  g_assert_cmpuint(count_rows(world, ETCD_PINS, now) + count_rows(world, ETCD_LOCKS, now), ==, 0);
+}

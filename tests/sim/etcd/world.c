@@ -1,0 +1,249 @@
+/* world.c - see world.h. ETCD_SEEDS=N in the environment runs N seeds of each mix, from
+ * ETCD_START on. */
+#include "world.h"
+
+#include "tests/sim/hand.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define LEASE_S 2
+#define GARBAGE_DELAY_S 3
+
+// clang-format off
+static const Mix mixes[] = {
+    /* path, seeds, is_calm, names, long_percent, run_ms, pause_ms_max, timeout_ms */
+    {"/etcd/one-key", 150, FALSE, 1, 0, 8000, 400, 1500,
+     {[GET] = 25, [OPEN] = 60, [PUT] = 3, [PUT_AT] = 2, [CREATE] = 2, [SWAP] = 2, [APPEND] = 3,
+      [UNLINK] = 1, [DELETE] = 2}},
+    {"/etcd/hot-reads", 100, FALSE, 1, 0, 5000, 100, 100, {[GET] = 5, [OPEN] = 190, [PUT] = 5}},
+    {"/etcd/many-keys", 100, FALSE, 12, 0, 5000, 200, 1500,
+     {[GET] = 30, [OPEN] = 20, [LIST] = 5, [PUT] = 30, [CREATE] = 5, [DELETE] = 10}},
+    {"/etcd/names", 100, FALSE, 2, 0, 5000, 200, 1500,
+     {[GET] = 10, [OPEN] = 10, [LIST] = 3, [CREATE] = 3, [UNLINK] = 8, [DELETE] = 2, [MKDIR] = 6,
+      [RMDIR] = 10, [RENAME] = 35, [EXCHANGE] = 10, [LINK] = 3, [GC] = 1}},
+    {"/etcd/locks", 100, FALSE, 2, 0, 10000, 1000, 1500, {[LOCK] = 30, [PUT] = 60, [GET] = 10}},
+    {"/etcd/long-values", 40, FALSE, 2, 50, 8000, 1500, 1500,
+     {[GET] = 20, [READ] = 20, [PUT] = 8, [APPEND] = 3, [PATCH] = 10, [PUNCH] = 4, [TRUNCATE] = 4,
+      [STAGE] = 12, [UNLINK] = 6, [RENAME] = 2, [LINK] = 2, [KEEP] = 8}},
+    {"/etcd/readers", 20, TRUE, 2, 50, 10000, 2500, 1500,
+     {[GET] = 20, [READ] = 10, [PUT] = 10, [PATCH] = 5, [TRUNCATE] = 2, [STAGE] = 10, [UNLINK] = 5,
+      [KEEP] = 5}},
+    {"/etcd/moves", 30, TRUE, 2, 0, 500, 1, 1500, {[MKDIR] = 1, [RENAME] = 70, [EXCHANGE] = 10}},
+    {"/etcd/tombstones", 10, TRUE, 1, 0, 500, 2, 1500, {[GET] = 200, [DELETE] = 2, [GC] = 1}},
+    {"/etcd/appends", 10, TRUE, 1, 0, 600, 1, 300, {[APPEND] = 100}},
+};
+// clang-format on
+
+/* ---- hosts ---- */
+
+static void tick(Sim *sim, gpointer data) {
+  Host *host = data;
+  if (host->is_dead || host_defers(host, tick, host))
+    return;
+  etcd_host_tick(host->product, FALSE);
+  judge_note_commits(host);
+  world_at(host->world, ETCD_TICK_MS * MS, tick, host);
+}
+
+static Host *host_new(World *world, gboolean has_bucket) {
+  SimRandom *random = &world->random;
+  Host *host = g_new0(Host, 1);
+  host->world = world;
+  host->latency_us = sim_random_spread(random, 100, 4 * MS);
+  host->skew_ms = sim_random_range(random, -500, 500);
+  host->config.timeout_ms = world->mix->timeout_ms;
+  host->config.tombstone_grace_s = 4;
+  host->config.etcd = (QfsEtcdConfig){.host_name = g_strdup_printf("%u", world->hosts->len),
+                                      .read_leases = sim_random_percent(random, 60),
+                                      .lease_s = LEASE_S,
+                                      .garbage_delay_s = GARBAGE_DELAY_S,
+                                      .compact_s = 4};
+  network_connect(host, has_bucket);
+  if (world->mix->names > 10 && sim_random_percent(random, 70))
+    host->env.cache_bytes = 2500;
+  host->product = etcd_host_new(&host->env, &host->config, clients_listen, judge_event, host);
+  g_ptr_array_add(world->hosts, host);
+  world_at(world, 0, tick, host);
+  clients_start(host);
+  return host;
+}
+
+static void host_end(Host *host, gboolean is_killed) {
+  host->world->tally->sessions_lost += host->product->session.count > 1;
+  host->is_dead = is_killed;
+  etcd_host_close(host->product);
+  host->is_dead = TRUE;
+}
+
+static void host_free(gpointer data) {
+  Host *host = data;
+  etcd_host_free(host->product);
+  clients_free(host);
+  g_free(host->config.etcd.host_name);
+  g_free(host);
+}
+
+static void restart(Host **machine, gboolean is_killed) {
+  host_end(*machine, is_killed);
+  *machine = host_new((*machine)->world, (*machine)->env.piece_put != NULL);
+}
+
+/* ---- faults ---- */
+
+static void make_space(Sim *sim, gpointer data) {
+  Server *server = data;
+  server->is_full = server->is_filling = FALSE;
+}
+
+static void inject_fault(Sim *sim, gpointer data) {
+  World *world = data;
+  if (!world->has_faults)
+    return;
+  Host **machine = &world->machines[sim_random_below(&world->random, world->n_machines)];
+  const gint64 span_us = sim_random_range(&world->random, 10 * MS, 2 * LEASE_S * 1000 * MS);
+  const guint roll = sim_random_below(&world->random, 100);
+  if (roll < 25) {
+    (*machine)->asleep_until_us = world->now_us + span_us;
+  } else if (roll < 45) {
+    (*machine)->cut_until_us = world->now_us + span_us;
+  } else if (roll < 55) {
+    network_end_watch(*machine, ETCD_UNKNOWN);
+  } else if (roll < 65) {
+    (*machine)->watch.func = NULL;
+  } else if (roll < 85) {
+    world->server->compacted = world->server->revision;
+  } else if (roll < 95) {
+    restart(machine, roll < 91);
+  } else {
+    world->server->is_filling = TRUE;
+    world_at(world, span_us / 4, make_space, world->server);
+  }
+  world_at(world, sim_random_range(&world->random, MS, 2000 * MS), inject_fault, world);
+}
+
+/* ---- a run ---- */
+
+static void run_for(World *world, gint64 span_ms) {
+  const gint64 until_us = world->now_us + span_ms * MS;
+  SimEvent event;
+  while (sim_queue_next_us(&world->queue) <= until_us && sim_queue_pop(&world->queue, &event)) {
+    world->now_us = event.at_us;
+    event.fn(NULL, event.data);
+  }
+  world->now_us = until_us;
+}
+
+static void run_until_idle(World *world) {
+  for (guint i = 0; world->busy > 0; i++) {
+    g_assert_cmpuint(i, <, 600);
+    run_for(world, 100);
+  }
+}
+
+/* Every host serves again after the faults. A lost watch is noticed at the first commit. */
+static void check_recovery(World *world) {
+  world->has_faults = world->has_clients = FALSE;
+  make_space(NULL, world->server);
+  run_until_idle(world);
+  for (guint i = 0; i < world->n_machines; i++) {
+    world->machines[i]->config.timeout_ms = 15000;
+    clients_probe(world->machines[i]);
+  }
+  run_until_idle(world);
+}
+
+/* After a failed request a piece may stay until the end of its session. */
+static void check_garbage(World *world) {
+  while (!world->mix->is_calm && world->n_machines > 1)
+    host_end(world->machines[--world->n_machines], TRUE);
+  if (!world->mix->is_calm)
+    restart(world->machines, TRUE);
+  run_for(world, (LEASE_S + 3 * GARBAGE_DELAY_S) * 1000);
+  judge_garbage(world);
+  clients_probe(world->machines[0]);
+  run_until_idle(world);
+}
+
+static int compare_names(gconstpointer a, gconstpointer b, gpointer data) {
+  return strcmp(a, b);
+}
+
+static void world_clear(World *world) {
+  for (guint i = 0; i < world->n_machines; i++)
+    host_end(world->machines[i], FALSE);
+  run_for(world, 60000);
+  sim_queue_clear(&world->queue);
+  g_ptr_array_unref(world->hosts);
+  g_ptr_array_unref(world->ops);
+  g_tree_unref(world->bucket);
+  judge_clear(world);
+  server_free(world->server);
+}
+
+static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
+  World world = {mix, tally, {seed}, .now_us = 10000 * MS, .server = server_new()};
+  world.has_faults = !mix->is_calm;
+  world.has_clients = TRUE;
+  world.bucket = g_tree_new_full(compare_names, NULL, g_free, (GDestroyNotify)g_bytes_unref);
+  world.hosts = g_ptr_array_new_with_free_func(host_free);
+  world.ops = g_ptr_array_new_with_free_func(op_free);
+  judge_init(&world);
+  for (guint i = 0; i < DIRECTORIES; i++)
+    world.directories[i] = QFS_ROOT_NUMBER;
+  world.n_machines = 2 + sim_random_below(&world.random, MACHINES_MAX - 1);
+  for (guint i = 0; i < world.n_machines; i++)
+    world.machines[i] = host_new(&world, seed % 4 != 0);
+  world_at(&world, 300 * MS, inject_fault, &world);
+  run_for(&world, mix->run_ms);
+  check_recovery(&world);
+  if (mix->long_percent > 0)
+    check_garbage(&world);
+  world_clear(&world);
+}
+
+/* ---- scenarios ---- */
+
+static guint present_seed;
+
+static void tell_seed(int signal_number) {
+  fprintf(stderr, "# replay with ETCD_START=%u ETCD_SEEDS=1\n", present_seed);
+}
+
+static void be_quiet(const char *domain, GLogLevelFlags level, const char *text, gpointer data) {}
+
+static guint from_environment(const char *name, guint otherwise) {
+  return g_getenv(name) != NULL ? (guint)atoi(g_getenv(name)) : otherwise;
+}
+
+static void test_mix(gconstpointer data) {
+  const Mix *mix = data;
+  const guint start = from_environment("ETCD_START", 1),
+              seeds = from_environment("ETCD_SEEDS", mix->seeds);
+  const guint handler = g_log_set_handler(G_LOG_DOMAIN, G_LOG_LEVEL_MESSAGE, be_quiet, NULL);
+  const sighandler_t former = signal(SIGABRT, tell_seed);
+  Tally tally = {0};
+  for (present_seed = start; present_seed < start + seeds; present_seed++)
+    run_seed(mix, present_seed, &tally);
+  signal(SIGABRT, former);
+  g_log_remove_handler(G_LOG_DOMAIN, handler);
+  guint done = 0;
+  for (Action action = 0; action < ACTIONS; action++) {
+    g_assert_true(seeds < mix->seeds || mix->weight[action] == 0 || tally.done[action] > 0);
+    done += tally.done[action];
+  }
+  g_test_message("%u seeds: %u requests done, %u failed (%u done all the same, %u for lost locks); "
+                 "%u reads from memory; %u hosts lost a session, %u gaps",
+                 seeds, done, tally.failed, tally.done_unknown, tally.locks_lost, tally.from_memory,
+                 tally.sessions_lost, tally.gaps);
+  /* The runs have met what they are for. */
+  g_assert_true(seeds < mix->seeds || mix->is_calm ||
+                (tally.done_unknown > 0 && tally.sessions_lost > 0 && tally.gaps > 0));
+}
+
+void directed_etcd_add(void) {
+  for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
+    g_test_add_data_func(mixes[i].path, &mixes[i], test_mix);
+}
