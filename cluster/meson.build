@@ -25,6 +25,7 @@ cluster_sources = files(
   'replicas/membership/evict.c',
   'replicas/membership/liveness.c',
   'replicas/membership/missed.c',
+  'replicas/membership/pending_work.c',
   'replicas/membership/partial_starts.c',
   'replicas/membership/rpc.c',
   'replicas/membership/view.c',

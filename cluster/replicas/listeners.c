@@ -2,6 +2,8 @@
 #include "cluster/replicas/coordinator_private.h"
 
 const QfsListenerTable qfs_listeners = {
+    .rebalance_accepted = {qfs_rebalance_stop},
+    .view_drafted = {qfs_recovery_mark_view},
     .keys_reassigned = {qfs_catchup_restart_all},
     .layout_ends = {qfs_rebalance_stop},
     .node_in_sync = {qfs_catchup_stop, qfs_scrub_after_return},
@@ -15,6 +17,7 @@ const QfsListenerTable qfs_listeners = {
     .settled = {qfs_op_node_poll},
     .chunks_orphaned = {qfs_chunk_gc_want},
     .chunks_uncertain = {qfs_chunk_gc_unprove},
+    .deadlines_held = {qfs_ops_prolong, qfs_reads_prolong},
     .bad_row = {qfs_repair_bad_row},
     .chunk_missing = {qfs_repair_missing},
     .write_sent = {qfs_chunk_gc_note_write},

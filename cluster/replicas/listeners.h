@@ -14,6 +14,11 @@ typedef void (*QfsListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c);
 typedef void (*QfsPeerListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer);
 
 typedef struct {
+  /* Before a view is proposed. */
+  QfsListeners rebalance_accepted; /* the view will have the holders that keys were copied to */
+  void (*view_drafted[QFS_LISTENERS_MAX])(const QfsCoordinator *c,
+                                          QfsView *view); /* may add to it */
+
   /* While a view is installed, in this order. */
   QfsListeners keys_reassigned; /* nodes are about to own keys that they never had */
   QfsListeners layout_ends;     /* the number of nodes or of replicas is about to change */
@@ -29,6 +34,9 @@ typedef struct {
   QfsListeners chunks_orphaned;  /* there may be chunks that no record will name */
   QfsListeners chunks_uncertain; /* chunks of unknown writes may come to light */
 
+  /* The last `for_us` do not count against deadlines (liveness.c L3, L4). */
+  void (*deadlines_held[QFS_LISTENERS_MAX])(QfsCoordinator *c, gint64 for_us,
+                                            gboolean disks_are_slow);
   /* A read met a row that does not match its checksum. `needed`: the node can't go on without
    * it. */
   void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,

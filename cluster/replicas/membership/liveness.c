@@ -322,9 +322,7 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
     return;
   const gboolean disks_are_slow = seen.waiting != 0 || !do_without_outsiders(c, &seen);
   if (disks_are_slow || !BROKEN(turns_take_time))
-    qfs_ops_prolong(c, since_us, disks_are_slow);
-  if (disks_are_slow)
-    qfs_reads_prolong(c, since_us);
+    QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);
 }
 
 void qfs_liveness_tick(QfsCoordinator *c, gint64 now_us) {

@@ -55,6 +55,14 @@ QfsNodeSet qfs_peers_alive(const QfsCoordinator *c) {
          qfs_peers_in(c, PEER_TRUSTED);
 }
 
+QfsNodeSet qfs_peers_intact(const QfsCoordinator *c) {
+  QfsNodeSet set = qfs_peers_in(c, PEER_TRUSTED);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if ((c->peer[i].state == PEER_KNOWN || c->peer[i].state == PEER_JOINING) && !c->peer[i].rebuild)
+      set |= QFS_NODE_BIT(i);
+  return set;
+}
+
 QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash) {
   return qfs_placement_holders(hash, c->view.in_sync, qfs_replicas(c));
 }
@@ -484,7 +492,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   set_left_marks(c, view);
   mark_strays(c, view);
   drop_sets(c, view);
-  qfs_recovery_mark_view(c, view);
+  QFS_ANNOUNCE(view_drafted, c, view);
   add_set(view, (QfsViewSet){.nodes = in_sync, .replicas = replicas});
   dismiss(c, view);
 
@@ -543,7 +551,7 @@ static gboolean propose_layout(QfsCoordinator *c) {
   if (c->closing)
     return FALSE;
   if (qfs_rebalance_is_done(c, &target)) {
-    qfs_rebalance_stop(c);
+    QFS_ANNOUNCE(rebalance_accepted, c);
     qfs_evict_strays(c);
     qfs_view_propose_layout(c, target.set, target.set, target.nodes, target.replicas);
     return TRUE;

@@ -1,5 +1,5 @@
 /* view.h - epochs, the in-sync set and who holds what; what is settled: view.c, partial_starts.c,
- * settle.c, rest.c. */
+ * pending_work.c, settle.c, rest.c. */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -45,6 +45,8 @@ QfsNodeSet qfs_set_holders(const QfsViewSet *set, guint64 hash);
 gboolean qfs_set_was_met(const QfsViewSet *set, guint64 hash, QfsNodeSet seen);
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
 QfsNodeSet qfs_peers_alive(const QfsCoordinator *c); /* answer messages */
+/* answer with files that belong to the view */
+QfsNodeSet qfs_peers_intact(const QfsCoordinator *c);
 gboolean qfs_can_write(const QfsCoordinator *c);
 QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash); /* in the in-sync set */
 /* an unseen newer version may exist */
@@ -83,7 +85,6 @@ void qfs_settle_soon(QfsCoordinator *c);
 void qfs_settle_now(QfsCoordinator *c);
 void qfs_settle_tick(QfsCoordinator *c, gint64 now_us);
 
-gboolean qfs_is_settled(const QfsCoordinator *c);
 void qfs_ceiling_raise(QfsCoordinator *c);
 /* A file's number that was never given before; 0: not before c->raising_ceiling has ended, or not
  * without a majority. */
@@ -109,5 +110,14 @@ gboolean qfs_rest_begin(QfsCoordinator *c);
 void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta); /* of a node that was opened */
 /* The store was at rest: what the view calls unsettled is settled. */
 void qfs_rest_consider_start(QfsCoordinator *c);
+
+/* ---- what is left to do: pending_work.c ---- */
+
+gboolean qfs_is_settled(const QfsCoordinator *c);
+/* The number up to which the node, which is not in sync, has only what was acknowledged. */
+guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer);
+gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
+gboolean qfs_strays_are_due(const QfsCoordinator *c);     /* to be done or under way */
+gboolean qfs_strays_are_removed(const QfsCoordinator *c); /* the next view may say so */
 
 G_END_DECLS

@@ -23,7 +23,6 @@ guint qfs_rebalance_progress(const QfsCoordinator *c);
 QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash);
 
 void qfs_resize_consider(QfsCoordinator *c);
-gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
 gboolean qfs_resize_is_over(const QfsCoordinator *c);
 gboolean qfs_resize_grows(const QfsCoordinator *c); /* the view may take the greater N */
 /* new nodes are to get the next view first */
@@ -38,8 +37,6 @@ char *qfs_resize_reason(const QfsCoordinator *c);
 
 void qfs_strays_consider(QfsCoordinator *c);
 void qfs_strays_stop(QfsCoordinator *c);
-gboolean qfs_strays_are_due(const QfsCoordinator *c);     /* to be done or under way */
-gboolean qfs_strays_are_removed(const QfsCoordinator *c); /* the next view may say so */
 
 /* ---- evicted nodes: evict.c ---- */
 

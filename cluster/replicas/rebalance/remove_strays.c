@@ -168,17 +168,6 @@ static void strays_step(QfsCoordinator *c) {
                qfs_ticket_new(t->id));
 }
 
-gboolean qfs_strays_are_due(const QfsCoordinator *c) {
-  QfsNodeSet all = qfs_view_all(c);
-  return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
-         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL &&
-         !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
-}
-
-gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
-  return c->strays.done_epoch == c->view.epoch && qfs_strays_are_due(c);
-}
-
 void qfs_strays_consider(QfsCoordinator *c) {
   static guint64 ids; /* only compared for equality */
   /* Also once a move has begun: what it gives to the coming owners would be removed by what was

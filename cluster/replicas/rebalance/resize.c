@@ -21,11 +21,6 @@
 
 /* ---- what is wanted ---- */
 
-gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
-  return c->resize.nodes != 0 && c->serving &&
-         (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
-}
-
 /* Nodes that may still be needed: of the view, or holders of what is not settled. */
 static guint needed_nodes(const QfsCoordinator *c) {
   QfsNodeSet sets = c->view.in_sync | c->view.base;

@@ -642,17 +642,6 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
-guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
-  guint64 from = 0;
-  if (peer->filled)
-    from = peer->meta.settled; /* as it was told when it had no extras */
-  else if (!peer->rebuild)
-    from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_from_settled)
-               ? c->settled
-               : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
-  return MIN(from, BROKEN(left_mark_too_high) ? G_MAXUINT64 : c->settled);
-}
-
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   static guint64 ids; /* only compared for equality */
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);

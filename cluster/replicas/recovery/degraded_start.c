@@ -36,21 +36,13 @@ static gboolean is_plain(guint64 mark) {
   return mark < QFS_MARK_INCOMPLETE;
 }
 
-QfsNodeSet qfs_degraded_start_present(const QfsCoordinator *c) {
-  QfsNodeSet set = qfs_peers_in(c, PEER_TRUSTED);
-  for (guint i = 1; i <= c->n_peers; i++)
-    if ((c->peer[i].state == PEER_KNOWN || c->peer[i].state == PEER_JOINING) && !c->peer[i].rebuild)
-      set |= QFS_NODE_BIT(i);
-  return set;
-}
-
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
-  return qfs_degraded_start_present(c) &
+  return qfs_peers_intact(c) &
          (BROKEN(recovery_members_too_many) ? ~(QfsNodeSet)0 : c->view.in_sync);
 }
 
 static QfsNodeSet stragglers(const QfsCoordinator *c) {
-  QfsNodeSet set = qfs_degraded_start_present(c) & c->view.base & ~c->view.in_sync;
+  QfsNodeSet set = qfs_peers_intact(c) & c->view.base & ~c->view.in_sync;
   for (QfsNodeSet rest = set; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     if (!is_plain(c->view.left_mark[node - 1]))
@@ -83,7 +75,7 @@ static QfsNodeSet recent_members(const QfsCoordinator *c) {
 /* Nodes that may have what nobody has who is there. Whoever was never in the in-sync set since the
  * base set was made has nothing of that. */
 static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
-  return qfs_view_all(c) & (c->view.base | recent_members(c)) & ~qfs_degraded_start_present(c);
+  return qfs_view_all(c) & (c->view.base | recent_members(c)) & ~qfs_peers_intact(c);
 }
 
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
@@ -134,7 +126,7 @@ static gboolean somebody_opens(const QfsCoordinator *c) {
 
 /* Before a view is known a majority must tell of one. */
 static QfsNodeSet silent_about_view(const QfsCoordinator *c) {
-  QfsNodeSet set = qfs_set_all(c->n_peers) & ~qfs_degraded_start_present(c);
+  QfsNodeSet set = qfs_set_all(c->n_peers) & ~qfs_peers_intact(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!c->peer[i].meta.has_view)
       set |= QFS_NODE_BIT(i);
@@ -146,7 +138,7 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
   if (c->closing || c->failure != NULL || c->recovery != NULL || somebody_opens(c))
     return 0;
   if (c->view_known && c->blocked)
-    wanted = qfs_view_hidden(c) & ~qfs_degraded_start_present(c) & ~qfs_evicted(c);
+    wanted = qfs_view_hidden(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   if (wanted != 0)
     return wanted;
   if (!c->view_known)

@@ -291,7 +291,7 @@ static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
   recovery_start(c, begin, qfs_degraded_start_from(c));
   c->recovery->is_degraded = TRUE;
   c->recovery->voids_count = !qfs_degraded_start_has_all(c);
-  c->recovery->relied = qfs_degraded_start_present(c);
+  c->recovery->relied = qfs_peers_intact(c);
 }
 
 gboolean qfs_recovery_is_degraded(const QfsCoordinator *c) {

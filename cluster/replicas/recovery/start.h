@@ -16,8 +16,6 @@ void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view);
  * again. */
 gboolean qfs_recovery_somebody_unseen(const QfsCoordinator *c);
 
-/* answer with files that belong to the view */
-QfsNodeSet qfs_degraded_start_present(const QfsCoordinator *c);
 /* In-sync nodes that answer with files that belong to the view. */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
 /* `members` are too few. Is everything acknowledged at those who are there, in-sync nodes or
@@ -33,8 +31,6 @@ QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
 void qfs_degraded_start_tell(QfsCoordinator *c);   /* once, what is waited for */
 char *qfs_waits_for_text(const QfsCoordinator *c); /* newly allocated; NULL: for nothing */
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer);
-/* The number up to which the node, which is not in sync, has only what was acknowledged. */
-guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer);
 void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer);
 void qfs_catchup_restart_all(QfsCoordinator *c); /* all begin anew when they are considered next */
 void qfs_catchup_consider(QfsCoordinator *c);

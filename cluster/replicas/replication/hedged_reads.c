@@ -266,7 +266,9 @@ gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 
   return owed ? now_us - peer->unread_since_us : 0;
 }
 
-void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us) {
+void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow) {
+  if (!disks_are_slow)
+    return;
   for (GList *link = c->reads.asks.head; link != NULL; link = link->next)
     ((QfsAsk *)link->data)->end_us += by_us;
 }

@@ -20,7 +20,8 @@ void qfs_reads_tick(QfsCoordinator *c, gint64 now_us);
 void qfs_reads_clear(QfsCoordinator *c);
 /* Open reads at the node: how long the first of them has waited; 0: there is none. */
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
-void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us); /* all deadlines */
+/* All deadlines, if disks are slow: a read never waits for other requests. */
+void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow);
 /* usual time of a direct read there */
 gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us);
 QfsNodeSet qfs_listable(const QfsCoordinator *c); /* nodes whose listings count */

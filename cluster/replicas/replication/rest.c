@@ -123,7 +123,7 @@ void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta) {
 
 /* T3. */
 static gboolean was_at_rest(const QfsCoordinator *c) {
-  const QfsNodeSet present = qfs_degraded_start_present(c);
+  const QfsNodeSet present = qfs_peers_intact(c);
   guint64 woken = 0, rested = 0;
   for (QfsNodeSet rest = present; rest != 0; rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;

@@ -8,10 +8,6 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-gboolean qfs_is_settled(const QfsCoordinator *c) {
-  return c->writes.under_way.length == 0 && c->settle.n_settled == c->settle.n_issued;
-}
-
 void qfs_settle_soon(QfsCoordinator *c) {
   if (c->settle.is_running)
     return;

@@ -1,5 +1,5 @@
-/* label.c - see label.h. "immutable" makes SQLite read the file alone, without its log and its
- * locks. */
+/* label.c - see storage/label.h. "immutable" makes SQLite read the file alone, without its log and
+ * its locks. */
 #include "storage/label.h"
 
 #include "storage/files/plain_file.h"

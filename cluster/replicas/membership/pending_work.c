@@ -1,0 +1,35 @@
+/* pending_work.c - what is left to do under the current view: writes to settle, nodes to catch up,
+ * a size to reach, strays to remove. Rooms above do that work; several others wait for it. */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+gboolean qfs_is_settled(const QfsCoordinator *c) {
+  return c->writes.under_way.length == 0 && c->settle.n_settled == c->settle.n_issued;
+}
+
+guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
+  guint64 from = 0;
+  if (peer->filled)
+    from = peer->meta.settled; /* as it was told when it had no extras */
+  else if (!peer->rebuild)
+    from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_from_settled)
+               ? c->settled
+               : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
+  return MIN(from, BROKEN(left_mark_too_high) ? G_MAXUINT64 : c->settled);
+}
+
+gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
+  return c->resize.nodes != 0 && c->serving &&
+         (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
+}
+
+gboolean qfs_strays_are_due(const QfsCoordinator *c) {
+  QfsNodeSet all = qfs_view_all(c);
+  return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
+         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL &&
+         !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
+}
+
+gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
+  return c->strays.done_epoch == c->view.epoch && qfs_strays_are_due(c);
+}
