@@ -50,7 +50,8 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[ "${#suites[@]}" -gt 0 ] || suites=(unit sim sanitize mount etcd debian13)
+[ "${#suites[@]}" -gt 0 ] || suites=(unit mount etcd debian13 sim sanitize)
+is_wanted() { [[ " ${suites[*]} " == *" $1 "* ]]; }
 
 # A machine may have neither a home nor a terminal.
 export HOME=${HOME:-/tmp} LC_ALL=C.UTF-8
@@ -62,15 +63,26 @@ cd "$top" || exit 2
 needs_etcd() { [[ " ${suites[*]} " =~ \ (mount|etcd|sanitize)\  ]]; }
 mapfile -t missing < <(packages_missing_for_build && packages_missing_for_tests
   ! needs_etcd || packages_missing_for_etcd
-  [[ " ${suites[*]} " != *" sanitize "* ]] || packages_missing_for_sanitizers)
+  ! is_wanted sanitize || packages_missing_for_sanitizers)
 if { [ "${#missing[@]}" -gt 0 ] && ! (packages_install "${missing[@]}"); } ||
   { needs_etcd && ! packages_install_s3rver; }; then
   echo "0 passed, 1 failed"
   exit 2
 fi
 
-log=$(mktemp) brief=$(mktemp)
-trap 'rm -f "$log" "$brief"' EXIT
+work=$(mktemp -d) || exit 2
+log=$work/log brief=$work/brief
+clean_up() {
+  local job
+  for job in $(jobs -pr); do kill -- "-$job"; done 2>/dev/null
+  rm -rf "$work"
+}
+trap clean_up EXIT
+
+# The simulator compiles the store a second time, and only its own suite needs it.
+targets() {
+  is_wanted sim || ninja -C "$build" -t query all meson-test-prereq | sed -n 's/^    //p' | grep -vE '^(all$|meson-|tests/sim/)'
+}
 
 build_all() {
   local -a arguments=()
@@ -81,7 +93,7 @@ build_all() {
   else
     meson setup --buildtype=release "${arguments[@]}" "$build" "$top" || return 1
   fi
-  ninja -C "$build" && exec 9<&-
+  targets | xargs ninja -C "$build" && exec 9<&-
 }
 
 echo "building in $build"
@@ -96,6 +108,7 @@ grep -E 'warning:' "$log"
 run_meson_suite() { # NAME
   local ended failed patience=1
   [ "$1" != unit ] || patience=4 # they have no watchdog of their own, and a busy machine is no hang
+  [ "$1" != sim ] || patience=20 # it gets only what other suites leave of the processors
   rm -f "$build"/meson-logs/testlog-"$1".*
   # Most tests mostly wait.
   meson test -C "$build" --no-rebuild -t "$patience" --suite "quorumfs:$1" --num-processes $((2 * $(nproc))) --logbase "testlog-$1" 2>&1 |
@@ -109,13 +122,34 @@ run_meson_suite() { # NAME
   fi
 }
 
+# What needs only processors, and no clock, uses the time in which other suites wait.
+compute_meanwhile() {
+  local log=$work/sim.counts brief=$work/sim.brief
+  renice -n 19 -p "$BASHPID" >/dev/null
+  ! is_wanted sanitize || tests/sanitize.sh --build >/dev/null 2>&1 # its suite tells what fails
+  ! is_wanted sim || run_meson_suite sim >"$work/sim.output" 2>&1
+}
+touch "$work"/sim.{output,counts,brief}
+set -m # a process group of its own, for clean_up
+compute_meanwhile &
+set +m
+
 passed=0 failed=0
 for suite in "${suites[@]}"; do
-  echo "suite $suite"
+  echo "suite $suite, after $SECONDS s"
   : >"$log"
   case $suite in
   debian13) tests/debian13.sh "$log" ;;
-  sanitize) tests/sanitize.sh "$log" ;;
+  sim)
+    wait
+    cat "$work/sim.output"
+    cat "$work/sim.counts" >"$log"
+    cat "$work/sim.brief" >>"$brief"
+    ;;
+  sanitize)
+    wait
+    tests/sanitize.sh "$log"
+    ;;
   *) run_meson_suite "$suite" ;;
   esac
   read -r suite_passed suite_failed <"$log" || suite_passed=0 suite_failed=1

@@ -10,13 +10,14 @@ build=${QUORUMFS_BUILD_DIR:-$top/build}
 usage() {
   cat <<'END_OF_USAGE'
 Usage: tests/sanitize.sh [OUT]
-       tests/sanitize.sh --thread
+       tests/sanitize.sh --build | --thread
        tests/sanitize.sh --fuzz acl|conf|replica|requests [ARGUMENT...]
 
 Runs the unit tests, some seeds of the simulator and each fuzzer for a moment, built by clang with its sanitizers of addresses and
 undefined behaviour, and what uses threads, also through a mount, built with ThreadSanitizer; writes "PASSED FAILED" to OUT. This is
 the suite `sanitize` of tests/run.sh.
 
+--build    only builds
 --thread   only what uses threads
 --fuzz     one fuzzer, until it finds something, or as libFuzzer's arguments say (-max_total_time=3600, -jobs=2; -help=1 lists
            them). What it learns is kept in build-sanitized/learned; what it finds, in a file that it names, which can be given
@@ -46,6 +47,17 @@ with_addresses() {
   make_build "$build-sanitized" -Db_sanitize=address,undefined -Dc_args=-fsanitize=fuzzer-no-link
 }
 
+build_for_addresses() {
+  ninja -C "$build-sanitized" quorumfs tests/sim/sim tests/fuzz/fuzz_{acl,conf,replica,requests}
+}
+
+threaded_units=(env_thread effects store engine links allowed linked lives starts repair events)
+build_for_threads() {
+  CC=${CC:-gcc} make_build "$build-thread" -Db_sanitize=thread &&
+    ninja -C "$build-thread" quorumfs tests/mount/{one_key,crossing/crossing} tests/lib/slowfuse.so \
+      "${threaded_units[@]/#/tests/unit/test_}"
+}
+
 passed=0 failed=0
 count() { # NAME STATUS LOG
   if [ "$2" -eq 0 ]; then
@@ -64,7 +76,7 @@ run_all() { # LOG
     return
   fi
   mapfile -t tests < <(unit_tests "$build-sanitized")
-  ninja -C "$build-sanitized" tests/sim/sim tests/fuzz/fuzz_{acl,conf,replica,requests} >"$1" 2>&1
+  build_for_addresses >"$1" 2>&1
   count "the build" $? "$1"
   # An engine that is closed while it works leaves memory to the end of the process.
   ASAN_OPTIONS=detect_leaks=0:$ASAN_OPTIONS meson test -C "$build-sanitized" --num-processes $((2 * $(nproc))) \
@@ -81,13 +93,12 @@ run_all() { # LOG
 
 run_threads() { # LOG
   local name
-  local -a unit=(env_thread effects store engine links allowed linked lives starts repair events) fixed=()
+  local -a fixed=()
   # Where addresses are more random than it knows, ThreadSanitizer does not start.
   ! setarch -R true 2>/dev/null || fixed=(setarch -R)
-  CC=${CC:-gcc} make_build "$build-thread" -Db_sanitize=thread >"$1" 2>&1 &&
-    ninja -C "$build-thread" quorumfs tests/mount/{one_key,crossing/crossing} tests/lib/slowfuse.so >"$1" 2>&1
+  build_for_threads >"$1" 2>&1
   count "the build for threads" $? "$1"
-  "${fixed[@]}" meson test -C "$build-thread" --num-processes "$(nproc)" --timeout-multiplier 10 --print-errorlogs "${unit[@]}" >"$1" 2>&1
+  "${fixed[@]}" meson test -C "$build-thread" --num-processes "$(nproc)" --timeout-multiplier 10 --print-errorlogs "${threaded_units[@]}" >"$1" 2>&1
   count "unit tests with threads" $? "$1"
   for name in concurrency one_key events crossing; do
     QUORUMFS=$build-thread/quorumfs CROSSING_SECONDS=16 "${fixed[@]}" bash tests/mount/test_$name.sh >"$1" 2>&1
@@ -102,6 +113,9 @@ case ${1-} in
 --fuzz)
   [ $# -ge 2 ] && [ -e "$top/tests/fuzz/fuzz_$2.c" ] || { usage >&2; exit 2; }
   with_addresses && ninja -C "$build-sanitized" "tests/fuzz/fuzz_$2" && run_fuzzer "${@:2}"
+  ;;
+--build)
+  with_addresses && build_for_addresses && build_for_threads
   ;;
 --thread)
   log=$(mktemp)

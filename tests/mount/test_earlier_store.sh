@@ -13,7 +13,7 @@ git clone -q --no-hardlinks "$top" ~/quorumfs && cd ~/quorumfs || exit 1
 blocks $page "$title"
 play "$work/blocks/01.sh"
 has "$(cat ../quorumfs-0.2/meson.build)" "version: '0.2.0'" "that is 0.2.0"
-../quorumfs-0.2/mount.sh ~/kv # not by `passes`, whose patience is short: it is built
+CFLAGS=-O0 ../quorumfs-0.2/mount.sh ~/kv # not by `passes`, whose patience is short: it is built
 is "$?" 0 "which mounts a store"
 echo blue >~/kv/colour
 chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
