@@ -1,0 +1,28 @@
+"""relay.py ADDRESS FROM:TO...: passes TCP connections on from port to port. SIGSTOP cuts them off."""
+import contextlib
+import socket
+import sys
+import threading
+
+
+def pump(source, target):
+    with source, target, contextlib.suppress(OSError):
+        target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                target.sendall(data)
+        target.shutdown(socket.SHUT_RDWR)
+
+
+def serve(listener, address):
+    while True:
+        with listener.accept()[0] as client, contextlib.suppress(OSError):
+            with socket.create_connection(address) as server:
+                threading.Thread(target=pump, args=(client.dup(), server.dup())).start()
+                threading.Thread(target=pump, args=(server.dup(), client.dup())).start()
+
+
+for pair in sys.argv[2:]:
+    near, far = ((sys.argv[1], int(port)) for port in pair.split(":"))
+    threading.Thread(target=serve, args=(socket.create_server(near), far)).start()
+threading.Event().wait()

@@ -1,0 +1,186 @@
+"""histories.py OPERATIONS STOP-FILE MOUNT...: mixed operations from all mounts of one store, judged.
+
+Prints "enough" when so many operations have succeeded, and works until STOP-FILE exists. Then it
+prints what is wrong, and a summary.
+
+Each value is written once, so linearizability can be decided exactly, by zones.
+Source: Gibbons and Korach, "Testing Shared Memories", 1997.
+"""
+import bisect
+import collections
+import errno
+import itertools
+import math
+import multiprocessing
+import os
+import random
+import sys
+import time
+
+WORKERS_PER_MOUNT = 2
+# A calm key changes so seldom that kernels cache it. Some keys are written, others renamed over.
+BUSY = ["written", "renamed", "d/written", "d/renamed"]
+CALM = [f"calm{i}/{name}" for i in range(6) for name in ("written", "renamed")]
+LOG_SECONDS = 5  # then all go on with a new log, and create it at once
+OUTAGES = {errno.EIO, errno.EHOSTDOWN, errno.ETIMEDOUT}
+
+# `end` is infinite if it failed: a failed change may take effect at any later time, or never.
+Op = collections.namedtuple("Op", "kind key value start end mount")
+
+
+def padded(name):
+    """Values differ in length, so that a wrong size shows."""
+    return f"{name}{'.' * (hash(name) % 400)}\n"
+
+
+def write(path, text, flags):
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | flags)
+    try:
+        os.write(fd, text.encode())
+    finally:
+        os.close(fd)
+
+
+def read(path):
+    with open(path, "rb", buffering=0) as file:
+        return file.read().decode()
+
+
+def perform(kind, path, name):
+    """Returns what a read has found."""
+    if kind == "get":
+        return read(path)
+    if kind == "size":
+        try:
+            return os.stat(path).st_size
+        except FileNotFoundError:
+            return 0
+    if kind == "append":
+        write(path, name + "\n", os.O_APPEND)
+    elif path.endswith("written"):
+        write(path, padded(name), os.O_TRUNC)
+    else:
+        write(f"{path}-{name}", padded(name), os.O_TRUNC)
+        os.rename(f"{path}-{name}", path)
+    return None
+
+
+def choose():
+    logs = [f"d/log{int(time.monotonic() / LOG_SECONDS)}"]
+    kind, keys = random.choices(
+        [("get", BUSY), ("put", BUSY), ("get", CALM), ("put", CALM), ("append", logs),
+         ("size", logs)], [30, 12, 40, 0.5, 10, 8])[0]
+    return kind, random.choice(keys)
+
+
+def work(mount):
+    history, wrong = [], []
+    while not os.path.exists(sys.argv[2]) and os.path.exists(os.path.dirname(sys.argv[2])):
+        kind, key = choose()
+        name = f"{os.getpid()}-{len(history)}"
+        value, start, end = padded(name) if kind == "put" else name, time.monotonic(), math.inf
+        try:
+            found = perform(kind, f"{mount}/{key}", name)
+            value, end = value if found is None else found, time.monotonic()
+            with succeeded.get_lock():
+                succeeded.value += 1
+                if succeeded.value == int(sys.argv[1]):
+                    print("enough", flush=True)
+        except OSError as error:
+            if error.errno not in OUTAGES:
+                wrong.append(f"{kind}: {error}")
+            time.sleep(0.05)
+        history.append(Op(kind, key, value, start, end, os.path.basename(mount)))
+    return history, wrong
+
+
+def judge_value(ops):
+    """A value's zone lies between the first end and the last start of its put and its gets."""
+    groups = {op.value: [op] for op in ops if op.kind == "put"}
+    for op in ops:
+        if op.kind == "get" and op.end < math.inf:
+            if op.value not in groups or op.end < groups[op.value][0].start:
+                yield f"nobody had written that: {op}"
+            else:
+                groups[op.value].append(op)
+    zones = [(min(group, key=lambda op: op.end), max(group, key=lambda op: op.start))
+             for group in groups.values()]
+    # The key had the value during all of a forward zone, and at some time of any other zone.
+    forward = sorted((zone for zone in zones if zone[0].end < zone[1].start),
+                     key=lambda zone: zone[0].end)
+    begins = [first.end for first, _ in forward]
+    for (_, last), (first, _) in zip(forward, forward[1:]):
+        if first.end < last.start:
+            yield f"stale: {last} after {first}"
+    for first, last in zones:
+        at = bisect.bisect_left(begins, last.start) - 1
+        if first.end >= last.start and at >= 0 and first.end < forward[at][1].start:
+            yield f"stale: {forward[at][1]} after {first}"
+
+
+def judge_log(ops, text):
+    """The final text tells the order, which has to agree with the clock."""
+    lines = text.splitlines()
+    size_after = dict(zip(lines, itertools.accumulate(len(line) + 1 for line in lines)))
+    sizes = {0, *size_after.values()}
+    if len(size_after) != len(lines) or set(lines) - {op.value for op in ops}:
+        yield f"{ops[0].key} has a line twice, or one that nobody wrote"
+    order = []
+    for op in ops:
+        if op.kind == "append" and op.value in size_after:
+            order.append((size_after[op.value], 0, op.start, op))
+        elif op.kind == "size" and op.value in sizes:
+            order.append((op.value, 1, op.start, op))
+        elif op.end < math.inf:
+            yield f"lost: {op}"
+    latest = None
+    for *_, op in sorted(order):
+        if latest and op.end < latest.start:
+            yield f"stale: {latest} after {op}"
+        latest = op if not latest or op.start > latest.start else latest
+
+
+def check_judges():
+    def op(kind, value, start, end):
+        return Op(kind, "k", value, start, end, "")
+    old, slow = op("put", "old", 0, 1), op("put", "new", 2, 9)
+    assert not list(judge_value([old, slow, op("get", "old", 3, 4), op("get", "new", 5, 6)]))
+    assert list(judge_value([old, slow, op("get", "new", 3, 4), op("get", "old", 5, 6)]))
+    assert list(judge_value([old, slow, op("get", "old", 10, 11)]))
+    assert list(judge_log([op("append", "a", 0, 1)], ""))
+    assert list(judge_log([op("append", "a", 0, 1), op("size", 0, 2, 3)], "a\n"))
+
+
+def main():
+    mounts = sys.argv[3:]
+    check_judges()
+    by_key, wrong = collections.defaultdict(list), []
+    for key in BUSY + CALM:
+        os.makedirs(os.path.dirname(f"{mounts[0]}/{key}"), exist_ok=True)
+        write(f"{mounts[0]}/{key}", "first", os.O_TRUNC)
+        by_key[key].append(Op("put", key, "first", 0, 0, ""))
+    print("begun", flush=True)
+    with multiprocessing.get_context("fork").Pool(len(mounts) * WORKERS_PER_MOUNT) as pool:
+        for history, errors in pool.map(work, mounts * WORKERS_PER_MOUNT, 1):
+            wrong += errors
+            for op in history:
+                by_key[op.key].append(op)
+    for key, ops in by_key.items():
+        path = f"{mounts[0]}/{key}"
+        if key in BUSY + CALM:
+            wrong += judge_value(ops)
+        else:
+            wrong += judge_log(ops, read(path) if perform("size", path, "") else "")
+    ops = [op for ops in by_key.values() for op in ops if op.mount]
+    done = collections.Counter(op.mount for op in ops if op.end < math.inf)
+    if len(done) < len(mounts):
+        wrong.append("a mount has done nothing")
+    for line in wrong[:20]:
+        print(line.replace("..", ""))
+    print(f"{succeeded.value} operations {dict(done)}, {len(ops) - succeeded.value} failed,",
+          f"{len(wrong)} wrong")
+    return bool(wrong)
+
+
+succeeded = multiprocessing.Value("q")
+sys.exit(main())

@@ -1,0 +1,101 @@
+#!/bin/bash
+# Several mounts of one store in etcd are coherent: by default, with read leases, and after a pause.
+. "$(dirname "$0")/../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+export QUORUMFS
+request_timeout_ms=60000
+chmod 755 "$work"
+others=
+[ "$(id -u)" -ne 0 ] || others=allow_other,
+
+cases() { # MODE
+  local line last=
+  while IFS= read -r line; do
+    case $line in
+    'ok - '*) ok "$1: ${line#ok - }" ;;
+    'not ok - '*) not_ok "$1: ${line#not ok - }" ;;
+    finished) last=$line ;;
+    *) diag "$line" ;;
+    esac
+  done < <(python3 "$top/tests/mount/two_hosts.py" "$work/a" "$work/b" 2>&1)
+  is "$last" finished "$1: all cases have run"
+}
+
+requests() { mnt=$work/$1 status_number requests; }
+# costs HOST MOST COMMAND...: does the command take at most so many requests to etcd? A mount sends
+# some by itself, and more on a busy machine: call it by `within`.
+costs() {
+  local before
+  before=$(requests "$1") && "${@:3}" >/dev/null && cost=$(($(requests "$1") - before)) &&
+    [ "$cost" -le "$2" ]
+}
+cheap() { # NAME HOST MOST COMMAND...
+  if within 60 costs "${@:2}"; then ok "$1"; else not_ok "$1" "${cost-no} requests"; fi
+}
+open_20() { for _ in {1..20}; do : <"$1"; done; }
+read_20() { for _ in {1..20}; do read -r _ <"$1"; done; }
+write_20() { for _ in {1..20}; do echo x >"$1"; done; }
+
+start_etcd && mount_host a lease=60 && mount_host b "${others}lease=60" || exit 1
+cases default
+mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
+cheap "an open costs one request at any depth" b 25 open_20 "$work/b/1/2/3/f"
+cheap "echo > costs two" b 45 write_20 "$work/b/1/2/3/f"
+unmount_host a
+unmount_host b
+
+mount_host a lease=60,read_leases && mount_host b "${others}lease=60,read_leases" || exit 1
+cases read_leases
+cheap "a hot get under a read lease costs none" b 0 read_20 "$work/b/1/2/3/f"
+
+mount_host c stale_reads=500 || exit 1
+cheap "with stale_reads neither" c 0 read_20 "$work/c/1/2/3/f"
+echo new >"$work/a/1/2/3/g" && mv "$work/a/1/2/3/g" "$work/a/1/2/3/f"
+sleep 0.6
+is "$(cat "$work/c/1/2/3/f")" new "a stale read is no older than allowed"
+unmount_host c
+
+# ---- a host sleeps past its lease ----
+
+mount_host c lease=2,read_leases || exit 1
+echo old >"$work/a/locked"
+echo old >"$work/a/moved"
+within 60 costs c 0 read_20 "$work/c/1/2/3/f"
+# In a process of its own: each child that closes these files would wait for the stopped daemon.
+coproc HOLDER {
+  exec 2>&1 5<>"$work/c/locked" 6>>"$work/c/moved"
+  flock 5 && echo locked
+  read -r _
+  cat <&5
+  env echo late >&5
+  flock -u 5
+  echo more >&6
+  echo released
+  read -r _
+}
+hear() { read -r heard <&"${HOLDER[0]}"; }
+hear
+read_20 "$work/c/1/2/3/f"
+kill -STOP "${host_pid[c]}"
+echo newer >"$work/a/1/2/3/f"
+mv "$work/a/moved" "$work/a/1/moved"
+exec 7<"$work/a/locked"
+passes "another host gets the lock of a sleeping one" flock 7
+cat "$work/c/1/2/3/f" >"$work/read" &
+sleep 0.2
+kill -CONT "${host_pid[c]}"
+wait $!
+is "$(cat "$work/read")" newer "neither a sleeping host nor its kernel shows what it had"
+echo >&"${HOLDER[1]}"
+hear
+has "$heard" "Input/output error" "a read under a lost lock fails"
+hear
+has "$heard" "Input/output error" "so does a write"
+hear
+is "$heard $(cat "$work/a/locked" "$work/a/1/moved" | xargs)" "released old old more" \
+  "after the release it writes again, to a file that has moved meanwhile"
+echo >&"${HOLDER[1]}"
+exec 7<&-
+
+for host in a b c; do unmount_host $host; done
+finish

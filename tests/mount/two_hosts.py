@@ -1,0 +1,348 @@
+"""two_hosts.py A B [CASE]...: what one mount of a shared store shows of changes through another.
+
+Prints "ok - TEXT" or "not ok - TEXT" for each case. A case gets a new directory, as A and as B see it.
+"""
+import concurrent.futures
+import contextlib
+import errno
+import fcntl
+import mmap
+import os
+import pathlib
+import signal
+import sqlite3
+import struct
+import subprocess
+import sys
+import threading
+import time
+import traceback
+
+CASES = []
+case = CASES.append
+NOBODY = 65534
+
+
+def same(got, expected):
+    assert got == expected, f"got {got!r:.300}, expected {expected!r:.300}"
+
+
+def outcome(call, *args):
+    try:
+        return call(*args)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+
+
+def warm(call, *args):
+    """Repeats a read until the mount can have its read lease, and the kernel its caches."""
+    for _ in range(8):
+        outcome(call, *args)
+        time.sleep(0.004)
+
+
+def together(*calls):
+    with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+        return [future.result() for future in [pool.submit(*call) for call in calls]]
+
+
+def raw(path, mode="rb"):
+    return open(path, mode, buffering=0)
+
+
+def append(path, data):
+    with raw(path, "ab") as file:
+        file.write(data)
+
+
+def rename_over(path, data):
+    new = path.with_name(f"new-{threading.get_ident()}")
+    new.write_bytes(data)
+    new.rename(path)
+
+
+def put(path, data):
+    subprocess.run([os.environ["QUORUMFS"], "put", path, "-"], input=data, check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+REPLACERS = (pathlib.Path.write_bytes, rename_over, put)
+
+# ---- after the other host's call has returned ----
+
+
+@case
+def values(a, b):
+    """open and stat show a replaced value"""
+    for i, replace in enumerate(REPLACERS):
+        for value in (b"one", b"two", b"longer" * 500, b"s"):
+            warm((b / str(i)).read_bytes)
+            replace(a / str(i), value)
+            same((b / str(i)).stat().st_size, len(value))
+            same((b / str(i)).read_bytes(), value)
+
+
+@case
+def names(a, b):
+    """names come, move and go, also those of directories and symbolic links"""
+    (a / "d").mkdir()
+    (a / "d/f").write_bytes(b"v")
+    warm((b / "d/f").read_bytes)
+    (a / "d").rename(a / "e")
+    same(outcome((b / "d/f").read_bytes), "ENOENT")
+    warm((b / "e/f").read_bytes)
+    (a / "e/f").rename(a / "e/g")
+    same((outcome((b / "e/f").stat), os.listdir(b / "e")), ("ENOENT", ["g"]))
+    warm((b / "e/g").read_bytes)
+    before = (b / "e").stat().st_mtime_ns
+    (a / "e/g").unlink()
+    same(outcome((b / "e/g").read_bytes), "ENOENT")
+    assert (b / "e").stat().st_mtime_ns != before
+    (a / "e").rmdir()
+    for target in "xy":
+        (a / "e").symlink_to(target)
+        same(os.readlink(b / "e"), target)
+        (a / "e").unlink()
+
+
+@case
+def attributes(a, b):
+    """permissions, times and extended attributes"""
+    def may_read():
+        return subprocess.run(["cat", b / "f"], user=NOBODY, capture_output=True).returncode == 0
+    (a / "f").write_bytes(b"v")
+    for path, mode, allowed in ((a / "f", 0o600, False), (a / "f", 0o644, True), (a, 0o700, False)):
+        warm((b / "f").read_bytes)
+        path.chmod(mode)
+        same((b / path.relative_to(a)).stat().st_mode & 0o777, mode)
+        if os.getuid() == 0:
+            same(may_read(), allowed)
+    for i in (1, 2):
+        warm(os.getxattr, b / "f", "user.x")
+        os.setxattr(a / "f", "user.x", b"%d" % i)
+        same(os.getxattr(b / "f", "user.x"), b"%d" % i)
+        os.utime(a / "f", (i, i))
+        same((b / "f").stat().st_mtime, i)
+
+
+@case
+def descriptors(a, b):
+    """a descriptor that was open before reads what is appended, overwritten and replaced"""
+    for mode in ("rb", "r+b"):
+        (a / mode).write_bytes(b"one")
+        warm((b / mode).read_bytes)
+        with raw(b / mode, mode) as reader, raw(a / mode, "r+b") as writer:
+            same(reader.read(99), b"one")
+            append(a / mode, b"two")
+            same(reader.read(99), b"two")
+            writer.write(b"ONE")
+            same(os.pread(reader.fileno(), 99, 0), b"ONEtwo")
+            (a / mode).write_bytes(b"x")
+            same(os.fstat(reader.fileno()).st_size, 1)
+            same(os.pread(reader.fileno(), 99, 0), b"x")
+
+
+@case
+def empty_files(a, b):
+    """a file that is made or emptied without a write is so when close(2) has returned"""
+    subprocess.run(["bash", "-ec", """for i in {1..10}; do
+        : >$0/$i; [ -e $1/$i ]; echo x >$0/$i; [ -s $1/$i ]; : >$0/$i; [ ! -s $1/$i ]
+        : >>$0/a$i; [ -e $1/a$i ]; done""", a, b], check=True)
+    (a / "1").write_bytes(b"x")
+    closed_by_exec = "import os, sys; f = open(sys.argv[1], 'w'); os.execvp('true', ['true'])"
+    subprocess.run([sys.executable, "-Sc", closed_by_exec, a / "1"], check=True)
+    same((b / "1").read_bytes(), b"")
+
+
+@case
+def moved_files(a, b):
+    """a descriptor writes to its file, not to the one that has the name now"""
+    with raw(b / "log", "ab") as log:
+        log.write(b"1")
+        (a / "log").rename(a / "old")
+        (a / "log").write_bytes(b"new")
+        log.write(b"2")
+        os.link(a / "old", a / "link")
+        log.write(b"3")
+        same(os.fstat(log.fileno()).st_nlink, 2)
+        (a / "old").unlink()
+        log.write(b"4")
+        same(os.fstat(log.fileno()).st_ino, (b / "link").stat().st_ino)
+    same(((a / "log").read_bytes(), (a / "link").read_bytes()), (b"new", b"1234"))
+
+
+@case
+def removed_files(a, b):
+    """an open file that is removed stays readable and writable, as one file for both hosts"""
+    for value in (b"short", os.urandom(200000)):
+        (a / "f").write_bytes(value)
+        with raw(b / "f", "r+b") as file:
+            (a / "f").unlink()
+            same((file.read(), os.fstat(file.fileno()).st_nlink), (value, 0))
+            file.write(b"+")
+            same(os.pread(file.fileno(), 1 << 20, 0), value + b"+")
+        (a / "f").write_bytes(value)
+        with raw(a / "f", "ab") as writer, raw(b / "f") as reader:
+            (a / "f").unlink()
+            writer.write(b"+")
+            same(reader.read(), value + b"+")
+    same(os.listdir(b), [])
+
+
+@case
+def slow_reader(a, b):
+    """a reader finishes the version that it began"""
+    old = os.urandom(200000)
+    with contextlib.ExitStack() as stack:
+        readers = []
+        for i, replace in enumerate(REPLACERS):
+            (a / str(i)).write_bytes(old)
+            readers.append(stack.enter_context(raw(b / str(i))))
+            same(readers[-1].read(10), old[:10])
+            replace(a / str(i), os.urandom(300000))
+        time.sleep(1.1)  # longer than a pause beside a `>` of the same host may be
+        for reader in readers:
+            same(reader.read(), old[10:])
+
+
+@case
+def events(a, b):
+    """events name paths that this host has never looked up"""
+    (a / "d/e").mkdir(parents=True)
+    (a / "d/e/f").write_bytes(b"v")
+    (b / "last").write_bytes(b"v")
+    lines = (b.parent / ".quorumfs/events").read_text().splitlines()[-2:]
+    same([line.split()[1:] for line in lines],
+         [["put", f"{a.name}/d/e/f"], ["put", f"{a.name}/last"]])
+
+# ---- at the same time ----
+
+
+@case
+def whole_values(a, b):
+    """beside `echo >` and renames a reader gets whole values, and no error"""
+    (a / "f").write_bytes(b"0\n")
+    script = "for i in {1..30}; do echo 0 >$0/f; echo 111 >$0/f; echo 22 >$0/g; mv $0/g $0/f; done"
+    with subprocess.Popen(["bash", "-ec", script, a]) as writer:
+        seen = set()
+        while writer.poll() is None:
+            seen.add(outcome((b / "f").read_bytes))
+    same((writer.returncode, seen - {b"0\n", b"111\n", b"22\n"}), (0, set()))
+
+
+@case
+def creators(a, b):
+    """of two creators one wins with O_EXCL, and neither loses a line with O_APPEND"""
+    def create(path):
+        return outcome(lambda: raw(path, "xb").close()) or "won"
+    for i in range(15):
+        same(sorted(together((create, a / f"x{i}"), (create, b / f"x{i}"))), ["EEXIST", "won"])
+        together((append, a / f"a{i}", b"a"), (append, b / f"a{i}", b"b"))
+        same(sorted((a / f"a{i}").read_text()), ["a", "b"])
+        ours, theirs = a / f"w{i}", b / f"w{i}"
+        together((ours.write_bytes, b"a"), (theirs.write_bytes, b"bb"))
+        same((ours.read_bytes(), ours.stat().st_ino), (theirs.read_bytes(), theirs.stat().st_ino))
+
+
+@case
+def rotation(a, b):
+    """no line is lost while both hosts append to a log and rename it"""
+    def write(top, name):
+        for i in range(60):
+            append(top / "log", f"{name}{i}\n".encode())
+
+    def rotate(top, name):
+        for i in range(30):
+            with contextlib.suppress(FileNotFoundError):
+                (top / "log").rename(top / f"{name}{i}")
+    together((write, a, "a"), (write, b, "b"), (rotate, a, "a"), (rotate, b, "b"))
+    same(sorted(line for path in b.iterdir() for line in path.read_text().split()),
+         sorted(f"{name}{i}" for name in "ab" for i in range(60)))
+
+
+@case
+def attribute_lists(a, b):
+    """no extended attribute is lost while both hosts add some"""
+    def add(path, name):
+        for i in range(15):
+            os.setxattr(path, f"user.{name}{i}", b"v")
+    (a / "f").touch()
+    together((add, a / "f", "a"), (add, b / "f", "b"))
+    same(len(os.listxattr(a / "f")), 30)
+
+# ---- locks ----
+
+
+@case
+def flocks(a, b):
+    """flock excludes the other host until close or death, and a signal ends the wait"""
+    with raw(a / "f", "wb") as ours, raw(b / "f", "wb") as theirs:
+        fcntl.flock(ours, fcntl.LOCK_SH)
+        fcntl.flock(theirs, fcntl.LOCK_SH)
+        same(outcome(fcntl.flock, theirs, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN")
+        same(subprocess.run(["flock", "-w", "0.1", b / "f", "true"]).returncode, 1)
+        ours.close()
+        fcntl.flock(theirs, fcntl.LOCK_EX)
+        fcntl.flock(theirs, fcntl.LOCK_UN)
+        with subprocess.Popen(["flock", "-F", a / "f", "sh", "-c", "echo; exec sleep 600"],
+                              stdout=subprocess.PIPE) as holder:
+            holder.stdout.readline()
+            holder.send_signal(signal.SIGKILL)
+        fcntl.flock(theirs, fcntl.LOCK_EX)
+
+
+@case
+def ranges(a, b):
+    """fcntl locks ranges, tells what is in the way, and ends with any close"""
+    layout, exclusive = "hhqqi4x", fcntl.LOCK_EX | fcntl.LOCK_NB
+    with raw(a / "f", "w+b") as ours, raw(b / "f", "r+b") as theirs:
+        fcntl.lockf(ours, exclusive, 10, 5)
+        fcntl.lockf(theirs, exclusive, 5, 0)
+        same(outcome(fcntl.lockf, theirs, exclusive, 1, 14), "EAGAIN")
+        found = fcntl.fcntl(theirs, fcntl.F_GETLK, struct.pack(layout, fcntl.F_RDLCK, 0, 0, 0, 0))
+        same(struct.unpack(layout, found), (fcntl.F_WRLCK, 0, 5, 10, 0))
+        raw(a / "f").close()
+        fcntl.lockf(theirs, exclusive)
+
+
+@case
+def mappings(a, b):
+    """a counter in a mapping loses no step under a lock"""
+    def count(path):
+        with raw(path, "r+b") as file, mmap.mmap(file.fileno(), 1, mmap.MAP_PRIVATE) as mapped:
+            for _ in range(15):
+                fcntl.flock(file, fcntl.LOCK_EX)
+                os.pwrite(file.fileno(), bytes([mapped[0] + 1]), 0)
+                fcntl.flock(file, fcntl.LOCK_UN)
+    (a / "f").write_bytes(b"\0")
+    together((count, a / "f"), (count, b / "f"))
+    same((a / "f").read_bytes(), bytes([30]))
+
+
+@case
+def databases(a, b):
+    """two hosts change one SQLite database"""
+    def run(top, *statements):
+        with contextlib.closing(sqlite3.connect(top / "db", 120, isolation_level=None)) as db:
+            return [db.execute(statement).fetchall() for statement in statements]
+    run(a, "create table t (n, filling)")
+    steps = ["begin immediate", "insert into t select count(*), randomblob(9000) from t", "commit"]
+    together((run, a, *steps * 5), (run, b, *steps * 5))
+    same(run(b, "pragma integrity_check", "select count(distinct n) from t"), [[("ok",)], [(10,)]])
+
+
+def main():
+    for check in CASES:
+        if sys.argv[3:] and check.__name__ not in sys.argv[3:]:
+            continue
+        a, b = (pathlib.Path(top, f"{check.__name__}-{os.getpid()}") for top in sys.argv[1:3])
+        try:
+            a.mkdir()
+            check(a, b)
+            print("ok -", check.__doc__, flush=True)
+        except Exception:
+            print("not ok -", check.__doc__, "\n" + traceback.format_exc(), flush=True)
+    print("finished")
+
+
+main()
