@@ -73,7 +73,7 @@ static void refreshed(QfsRequest *request, gpointer user_data) {
   QfsInode *inode = refresh->inode;
   g_mutex_lock(&fs->lock);
   if (request->status == QFS_OK)
-    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, refresh->generation);
+    qfs_inode_learn_locked(fs, inode, request->record, qfs_known_of(request), refresh->generation);
   qfs_inode_trim_locked(inode);
   const gboolean goes_on = request->status == QFS_OK || inode->key == NULL || inode == fs->root;
   QfsCall *call = g_steal_pointer(&refresh->call);
@@ -110,6 +110,8 @@ static gboolean refresh_first(QfsCall *call) {
   *refresh = (Refresh){fs, qfs_inode_ref_locked(inode), fs->generation, call};
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, refreshed, refresh);
   request->since_us = call->since_us;
+  if (call->operation != QFS_OPERATION_GET && g_queue_is_empty(&inode->handles))
+    request->flags = QFS_GET_ATTRS;
   g_mutex_unlock(&fs->lock);
   if (inode == fs->root)
     qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),

@@ -159,6 +159,7 @@ static void follow_unlock(Followed *followed) {
   const gint64 now_us = g_get_monotonic_time();
   g_clear_pointer(&request->record, qfs_record_unref);
   g_clear_pointer(&request->replaced, qfs_record_unref);
+  request->more = FALSE;
   if (followed->until_us == 0)
     followed->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
   if (inode->key == NULL) {

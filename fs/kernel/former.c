@@ -103,8 +103,7 @@ static void name_found(QfsCall *call, QfsRequest *request) {
   }
   GSList *pins = NULL, *woken = NULL;
   g_mutex_lock(&fs->lock);
-  QfsInode *inode =
-      qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
+  QfsInode *inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
   gboolean ok = S_ISREG(inode->mode) &&
                 (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
   if (ok) {

@@ -34,6 +34,11 @@ typedef enum {
   QFS_KNOWN_ALL,
 } QfsKnown;
 
+/* Of the answer to a GET with QFS_GET_ATTRS. */
+static inline QfsKnown qfs_known_of(const QfsRequest *get) {
+  return get->more ? QFS_KNOWN_ATTRS : QFS_KNOWN_ALL;
+}
+
 /* What an inode has besides on a shared store. Times are monotonic. */
 typedef struct {
   /* coherence.h */

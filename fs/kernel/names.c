@@ -126,11 +126,13 @@ gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *r
   return strcmp(inode->key, record->key) != 0;
 }
 
-QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 generation,
+QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 generation,
                                  gboolean keep) {
+  const char *name = get->key;
+  QfsRecord *record = get->record;
   if (strcmp(record->key, name) == 0)
     qfs_names_drop_link_locked(fs, name); /* N1 */
-  QfsInode *inode = qfs_inode_of_record_locked(fs, record, QFS_KNOWN_ALL, generation, keep);
+  QfsInode *inode = qfs_inode_of_record_locked(fs, record, qfs_known_of(get), generation, keep);
   if (strcmp(record->key, name) != 0 && fs->is_shared)
     qfs_names_offer_link_locked(fs, inode, name, generation);
   else if (strcmp(record->key, name) != 0)

@@ -45,9 +45,9 @@ guint qfs_inode_nlink_locked(const QfsInode *inode);
 QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link);
 /* N2: `record` was the answer about `name`. */
 gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *record);
-/* The inode of the answer about `name` (qfs_inode_of_record_locked), to which the name leads from
+/* The inode of the answer about a name (qfs_inode_of_record_locked), to which the name leads from
  * now on. Referenced. */
-QfsInode *qfs_names_inode_locked(QfsFs *fs, const char *name, QfsRecord *record, guint64 generation,
+QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 generation,
                                  gboolean keep);
 
 /* Names that are known to lead to the file at `key`, in order, NULL-terminated, newly allocated: at

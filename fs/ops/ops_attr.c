@@ -84,7 +84,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     qfs_call_run(call);
     return;
   }
-  call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, FALSE);
+  call->inode = qfs_names_inode_locked(fs, request, call->generation, FALSE);
   g_mutex_unlock(&fs->lock);
   call->run = run_found;
   run_found(call);
@@ -126,6 +126,7 @@ static void run_lookup(QfsCall *call) {
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
   request->key = key;
+  request->flags = fs->is_shared ? QFS_GET_ATTRS : 0;
   qfs_call_submit(call, request, lookup_done);
 }
 

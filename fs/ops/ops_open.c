@@ -408,7 +408,7 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     run_create(call);
     return;
   }
-  call->inode = qfs_names_inode_locked(fs, request->key, request->record, call->generation, TRUE);
+  call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
   gboolean file = S_ISREG(call->inode->mode) && !needs_check(call, request->record);
   g_mutex_unlock(&fs->lock);
   call->run = run_open;

@@ -44,7 +44,7 @@ static void file_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
     g_mutex_lock(&fs->lock);
-    call->inode = qfs_names_inode_locked(fs, call->name, request->record, call->generation, TRUE);
+    call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
     g_mutex_unlock(&fs->lock);
   }
   call->got = request->status != QFS_OK || fs->is_shared;
