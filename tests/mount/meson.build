@@ -18,6 +18,8 @@ mount_tests = {
   'recipes': 300,
   'documents': 300,
   'etcd_guide': 400,
+  'etcd_histories': 900,
+  'etcd_hosts': 900,
   'etcd_mounting': 300,
   'etcd_status': 600,
   'incidents': 600,
