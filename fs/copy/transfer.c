@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define SEEK_GRAIN 4096 /* an engine may round the beginning of a hole up to this */
+#define HOLE_MIN 4096 /* fewer zeros are not worth another request */
 
 /* ---- records ---- */
 
@@ -109,20 +109,8 @@ static gboolean seek(const Stream *stream, guint64 from, gboolean hole, guint64 
   return answer != NULL;
 }
 
-/* Zeros at the end of the piece are left out where they may belong to the `hole`. */
-static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, guint64 hole,
-                            GError **error) {
+static gboolean stage(Stream *stream, guint64 offset, GBytes *data, GError **error) {
   CopyWorker *worker = stream->worker;
-  g_autoptr(QfsCopyMessage) read = copy_channel_call(
-      worker->source, (QfsCopyMessage){.verb = QFS_COPY_READ, .offset = offset, .length = len},
-      error);
-  if (read == NULL)
-    return FALSE;
-  const guint8 *bytes = g_bytes_get_data(read->data, NULL);
-  while (stream->value->attr.holes > 0 && len > 1 && offset + len + SEEK_GRAIN > hole &&
-         bytes[len - 1] == 0)
-    len--;
-  g_autoptr(GBytes) data = g_bytes_new_from_bytes(read->data, 0, len);
   const QfsCopyMessage request = {.verb = QFS_COPY_STAGE,
                                   .key = stream->key,
                                   .offset = offset,
@@ -132,7 +120,36 @@ static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, guint64 h
   if (staged == NULL)
     return FALSE;
   stream->has_pieces = TRUE;
-  copy_count(worker->copy, QFS_COPY_BYTES, len);
+  copy_count(worker->copy, QFS_COPY_BYTES, g_bytes_get_size(data));
+  return TRUE;
+}
+
+static gsize trailing_zeros(const guint8 *bytes, gsize len) {
+  gsize n = 0;
+  while (n < len && bytes[len - 1 - n] == 0)
+    n++;
+  return n;
+}
+
+/* SEEK need not tell a hole at the end of a chunk. In a sparse value zeros there count as one. */
+static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **error) {
+  g_autoptr(QfsCopyMessage) read = copy_channel_call(
+      stream->worker->source,
+      (QfsCopyMessage){.verb = QFS_COPY_READ, .offset = offset, .length = len}, error);
+  if (read == NULL)
+    return FALSE;
+  const guint8 *bytes = g_bytes_get_data(read->data, NULL);
+  for (gsize from = 0, chunk = 0; chunk < len; chunk += QFS_CHUNK_SIZE) {
+    const gsize end = MIN(len, chunk + QFS_CHUNK_SIZE);
+    const gsize zeros =
+        stream->value->attr.holes > 0 ? trailing_zeros(bytes + chunk, end - chunk) : 0;
+    if (zeros < HOLE_MIN && end < len)
+      continue;
+    g_autoptr(GBytes) data = g_bytes_new_from_bytes(read->data, from, end - zeros - from);
+    if (g_bytes_get_size(data) > 0 && !stage(stream, offset + from, data, error))
+      return FALSE;
+    from = end;
+  }
   return TRUE;
 }
 
@@ -148,7 +165,7 @@ static gboolean stage_value(Stream *stream, GError **error) {
     const guint64 last = MAX(hole, data + 1) - 1;
     end = MIN(size, last - last % QFS_CHUNK_SIZE + QFS_CHUNK_SIZE);
     for (guint64 at = data - data % QFS_CHUNK_SIZE; at < end; at += QFS_COPY_PIECE)
-      if (!stage_piece(stream, at, MIN(end - at, QFS_COPY_PIECE), hole, error))
+      if (!stage_piece(stream, at, MIN(end - at, QFS_COPY_PIECE), error))
         return FALSE;
   }
   return TRUE;

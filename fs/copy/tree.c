@@ -157,7 +157,9 @@ static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrAr
                       : target == NULL ? -1
                                        : strcmp(copy_name_of(source), copy_name_of(target));
     if (order <= 0) {
-      g_ptr_array_add(entries, copy_entry_new(dir, source, order == 0 ? target : NULL));
+      /* A name below a tombstone: the directory was made anew since its parent was listed. */
+      if (qfs_is_directory(dir->source) || !qfs_record_exists(source))
+        g_ptr_array_add(entries, copy_entry_new(dir, source, order == 0 ? target : NULL));
     } else if (qfs_record_exists(target) && copy_is_outdated(dir, target)) {
       g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone(target->key, dir->source_floor);
       g_ptr_array_add(entries, copy_entry_new(dir, tombstone, target));

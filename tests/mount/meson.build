@@ -14,7 +14,7 @@ mount_tests = {
   'lifecycle': 300,
   'umount': 300,
   'with': 300,
-  'copy': 400,
+  'copy': 600,
   'recipes': 300,
   'documents': 300,
   'etcd_guide': 400,

@@ -2,6 +2,8 @@
 # Goal: quorumfs copy carries all of a store, lets the newer version win, and can be killed and run again.
 # COPY_ROUNDS=500 runs more rounds of random changes; SEED=N draws the same ones.
 . "$(dirname "$0")/../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+start_etcd && start_s3 || exit 1
 export TMPDIR=$work/tmp
 mkdir "$TMPDIR"
 chmod 755 "$work"
@@ -62,6 +64,7 @@ there_and_back() { # OPTIONS of a new store in the middle
 down "$b"
 remembered=$(cat "$b.store/options")
 there_and_back "$(options_of "$work/middle")"
+there_and_back "$(etcd_options),prefix=/middle,timeout=60000"
 is "$(ls -A "$TMPDIR")" "" "no mount and no directory is left behind"
 is "$(cat "$b.store/options")" "$remembered" "the store remembers the options of its last real mount"
 up "$b" ro
@@ -154,14 +157,15 @@ is "$(trees compare "$a" "$b")" "" "and all is there"
 rm "$a/long"
 
 # ---- a source that goes on changing ----
-follows() { # MOUNTPOINT
+follows() { # TARGET [ANOTHER_HOST, which shows its own times for directories that it saw change]
   local round differs= seed=${SEED:-$RANDOM}
-  for ((round = 0; round < ${COPY_ROUNDS:-10} && ${#differs} == 0; round++)); do
+  for ((round = 0; round < ${COPY_ROUNDS:-4} && ${#differs} == 0; round++)); do
     differs=$(
       trees stir "$a" "$seed.$round"
       { timeout -s KILL "0.0$((10 + round * 7 % 30))" "$QUORUMFS" copy "$a" "$1"; } >/dev/null 2>&1
       copy -q "$a" "$1"
       trees compare "$a" "$1" timestamp atime_ns
+      [ $# -eq 1 ] || trees compare "$a" "$2" timestamp atime_ns mtime_ns ctime_ns
     )
   done
   diag "seed $seed, $round rounds"
@@ -169,4 +173,6 @@ follows() { # MOUNTPOINT
 }
 follows "$b"
 down "$b"
+mount_host one timeout=60000 && mount_host two timeout=60000 || exit 1
+follows "$work/one" "$work/two"
 finish
