@@ -185,3 +185,16 @@ mount_host() {
 }
 unmount_host() { mnt=$work/$1 daemon=${host_pid[$1]} unmount_store; }
 kill_host() { daemon=${host_pid[$1]} kill_daemon; }
+
+# host_status NAME FILTER: what jq makes of its status.json. host_shows: that is true.
+host_status() { jq -r "$2" "$work/$1/.quorumfs/status.json"; }
+host_shows() { [ "$(host_status "$1" "$2")" = true ]; }
+
+# mount_is_refused OPTIONS PART NAME: exits with 2, and says PART in one line.
+mount_is_refused() { fails_with 2 "$2" "$3" "$QUORUMFS" mount -f -o "$1" "$mnt"; }
+
+# shown_by_host NAME: its arguments, its status and the log, where no secret may be.
+shown_by_host() {
+  cat "/proc/${host_pid[$1]}/cmdline" /proc/self/mountinfo "$work/log" \
+    "$work/$1"/.quorumfs/{status,status.json,metrics,last-error} | tr '\0' ' '
+}

@@ -75,6 +75,7 @@ ip iproute2
 node nodejs
 npm npm
 END
+  /usr/bin/python3 -c 'import botocore' 2>/dev/null || echo python3-botocore
 }
 
 # The object store of the tests. Debian has no small one, so npm puts it into the user's cache.

@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Goal: a mount logs in by password, renews its token, and shows the password nowhere. A full etcd
+# can be mounted.
+. "$(dirname "$0")/../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+make_certificate tokens
+start_etcd users "--auth-token=jwt,priv-key=$certs/tokens.key,sign-method=ES256,ttl=4s" \
+  --quota-backend-bytes=$((4 << 20)) || exit 1
+request_timeout_ms=30000
+anonymous=engine=etcd,endpoints=$etcd_endpoints,timeout=30000
+unset QUORUMFS_ETCD_PASSWORD
+
+mount_is_refused "$anonymous" "wants a login" "no user"
+mount_is_refused "$anonymous,user=alice" "password_file=" "no password"
+mount_is_refused "$anonymous,user=alice,password_file=$work/absent" "$work/absent" "no such file"
+QUORUMFS_ETCD_PASSWORD=wrong mount_is_refused "$anonymous,user=alice" "wrong user name or password" \
+  "a wrong password"
+
+mount_host a read_leases || exit 1
+QUORUMFS_ETCD_PASSWORD=secret-of-alice etcd_login=,user=alice mount_host b || exit 1
+is_shared() { # VALUE NAME; `a` learns by its watch
+  is "$(echo "$1" >"$work/b/key" && cat "$work/a/key" "$work/a/key" | xargs)" "$1 $1" "$2"
+}
+is_shared 1 "the password comes from a file, or from the environment"
+sleep 5
+is_shared 2 "tokens that have expired are renewed"
+etcd_ctl role add another >/dev/null
+is_shared 3 "and those that a change of the roles has outdated"
+restart_member "$(etcd_leader)" || exit 1
+is_shared 4 "a new watch gets a valid token"
+
+etcd_ctl user revoke-role alice files >/dev/null
+mount_is_refused "$(etcd_options),timeout=30000" "no right" "a user without a role"
+etcd_ctl user grant-role alice files >/dev/null
+is_shared 5 "the mounts go on when the role is back"
+is "$({ shown_by_host a && shown_by_host b; } | grep -c secret-of)" 0 "the password is shown nowhere"
+unmount_host b
+
+for _ in {1..100}; do head -c 1M /dev/zero | etcd_ctl put ballast &>/dev/null || break; done
+within 60 host_shows a .full
+is $? 0 "the alarm of a full etcd is seen"
+mount_host b || exit 1
+is "$(cat "$work/b/key")" 5 "a full etcd is mounted and read"
+fails_with 1 "No space left" "and refuses writes" mkdir "$work/b/more"
+unmount_host a
+unmount_host b
+finish

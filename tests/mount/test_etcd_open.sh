@@ -1,0 +1,86 @@
+#!/usr/bin/env bash
+# Goal: a mount over TLS checks endpoints, certificates, rights and prefix before it writes. Only
+# such a mount loads the etcd engine and its libraries.
+. "$(dirname "$0")/../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+start_etcd tls users || exit 1
+request_timeout_ms=30000
+good=$(etcd_options),timeout=30000
+at=engine=etcd,timeout=30000,endpoints
+ca=cacert=$certs/ca.crt
+identity() { echo "cert=$1.crt,key=$1.key"; }
+make_certificate bob
+certs=$work/other make_certificate alice
+
+# ---- endpoints and certificates ----
+mount_is_refused "$at=https://$etcd_host:1" "connection refused" "nobody listens"
+mount_is_refused "$at=${etcd_endpoints//https/http}" "https://" "http:// to a member with TLS"
+mount_is_refused "$at=$etcd_endpoints" "trusted authority" "no cacert="
+mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted authority" "another authority"
+mount_is_refused "$good,cacert=$work/absent" "$work/absent" "cacert= names no file"
+mount_is_refused "$good,cacert=$certs/ca.key" "cacert=" "cacert= has no certificate"
+mount_is_refused "$at=$etcd_endpoints,$ca" "client certificate" "no client certificate"
+mount_is_refused "$good,$(identity "$work/other/alice")" "client certificate" "a forged one"
+mount_is_refused "$good,key=$certs/bob.key" "key=" "the key of another certificate"
+GIO_MODULE_DIR=$work/absent mount_is_refused "$good" glib-networking "GLib without TLS"
+
+start_single() { # N CERTIFICATE: a cluster of one member
+  local etcd_flags=("${etcd_flags[@]}" --initial-cluster "m$1=$(peer_url "$1")"
+    --cert-file "$certs/$2.crt" --key-file "$certs/$2.key" --enable-grpc-gateway=false)
+  start_member "$1" && within 120 listens "2379$1"
+}
+etcd_host=127.0.0.2 make_certificate elsewhere
+start_single 4 elsewhere && start_single 5 server && await_member 5 || exit 1
+mount_is_refused "$at=$(member_url 4)$etcd_login" "another host name" "a certificate of another host"
+mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different clusters" "two clusters"
+kill_member 4
+kill_member 5
+
+# ---- rights and prefix ----
+etcd_ctl role grant-permission files --prefix read /shown/ >/dev/null
+etcd_ctl role grant-permission files --prefix readwrite /own/ >/dev/null
+mount_is_refused "$good,$(identity "$certs/bob")" "no right to the prefix" "an unknown user"
+mount_is_refused "$good,prefix=/other" "no right to the prefix /other/" "a prefix of others"
+mount_is_refused "$good,prefix=/shown" "read and write" "a prefix that is only to be read"
+is "$(etcd_ctl get --prefix '' --keys-only)" "" "none of these has written a key"
+etcd_ctl put /quorumfs-used/config x >/dev/null
+mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "a prefix with foreign keys"
+etcd_ctl put /quorumfs-new/format "quorumfs 2 $(cat /proc/sys/kernel/random/uuid)" >/dev/null
+mount_is_refused "$good,prefix=/quorumfs-new" "another format" "a store of a later format"
+
+etcd_endpoints=https://$etcd_host:1+$etcd_endpoints mount_host a prefix=/own || exit 1
+is "$(echo blue >"$work/a/colour" && cat "$work/a/colour")" blue \
+  "rights to PREFIX/ are enough, and an endpoint may be down"
+is "quorumfs 1 $(host_status a .store)" "$(etcd_ctl get /own/format --print-value-only)" \
+  "the store has a format and an identity"
+within 60 host_shows a '.quota_bytes == 2147483648'
+is $? 0 "the quota is found over TLS"
+is "$(host_status a '.warning // "" | contains("stale")')" \
+  "$(host_status a '[.members[].version | values][0] | split(".") | map(tonumber) |
+     . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "an old etcd is warned about"
+
+# ---- the module ----
+libraries() { grep -oE 'quorumfs-etcd\.so|lib(curl|nghttp2|protobuf-c|giognutls)' | sort -u | xargs; }
+is "$(libraries <"/proc/${host_pid[a]}/maps")" \
+  "libcurl libgiognutls libnghttp2 libprotobuf-c quorumfs-etcd.so" "this mount has loaded the module"
+loaded=$(LD_DEBUG=files "$QUORUMFS" put "$work/a/colour" red 2>&1)
+has "$loaded" libglib "the dynamic linker tells what put loads"
+is "$(libraries <<<"$loaded")" "" "nothing of the module"
+mount_store nodes=1 || exit 1
+is "$(libraries <"/proc/$daemon/maps")" "" "nor does an embedded mount"
+unmount_store
+
+module=${QUORUMFS%/*}/quorumfs-etcd.so
+installed=$work/usr/lib/quorumfs/quorumfs-etcd.so
+install -D "$QUORUMFS" "$work/usr/bin/quorumfs"
+QUORUMFS=$work/usr/bin/quorumfs
+fails_with 1 "$installed" "a missing module is named" "$QUORUMFS" mount -f -o "$good" "$mnt"
+mkdir -p "${installed%/*}"
+perl -0777 -pe 's/[0-9a-f]{40}\0/"0" x 40 . "\0"/ge' "$module" >"$installed"
+fails_with 1 "another build" "one of another build is refused" "$QUORUMFS" mount -f -o "$good" "$mnt"
+cp "$module" "$installed"
+mount_host b prefix=/own || exit 1
+is "$(cat "$work/b/colour")" red "the installed program finds the installed module"
+unmount_host a
+unmount_host b
+finish
