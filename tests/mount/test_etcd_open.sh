@@ -59,6 +59,11 @@ is "$(host_status a '.warning // "" | contains("stale")')" \
   "$(host_status a '[.members[].version | values][0] | split(".") | map(tonumber) |
      . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "an old etcd is warned about"
 
+for file in crt key; do mv "$certs/alice.$file" "$work" && cp "$certs/bob.$file" "$certs/alice.$file"; done
+restart_member 3 && within 60 host_shows a '.members[3].fault | contains("no right")'
+is $? 0 "a new connection reads the certificate again"
+mv "$work"/alice.{crt,key} "$certs"
+
 # ---- the module ----
 libraries() { grep -oE 'quorumfs-etcd\.so|lib(curl|nghttp2|protobuf-c|giognutls)' | sort -u | xargs; }
 is "$(libraries <"/proc/${host_pid[a]}/maps")" \

@@ -6,6 +6,7 @@
 #define DEFAULT_PORT 2379
 
 struct Dialer {
+  const QfsEtcdConfig *config;
   GUri *uri;
   char *authority;
   GTlsDatabase *authorities; /* NULL: the system's */
@@ -50,22 +51,27 @@ static GTlsDatabase *read_authorities(const char *path, GError **error) {
   return g_tls_file_database_new(absolute, error);
 }
 
-static gboolean read_certificates(Dialer *dialer, const QfsEtcdConfig *config, GError **error) {
+/* On failure the dialer keeps those that it had. */
+static gboolean read_certificates(Dialer *dialer, GError **error) {
+  const QfsEtcdConfig *config = dialer->config;
   if (!g_tls_backend_supports_tls(g_tls_backend_get_default())) {
     g_set_error(error, G_IO_ERROR, G_IO_ERROR_FAILED,
                 "https:// endpoints need TLS for GLib: install the package glib-networking");
     return FALSE;
   }
-  if (config->cacert != NULL &&
-      (dialer->authorities = read_authorities(config->cacert, error)) == NULL)
+  g_autoptr(GTlsDatabase) authorities = NULL;
+  if (config->cacert != NULL && (authorities = read_authorities(config->cacert, error)) == NULL)
     return FALSE;
-  if (config->cert == NULL)
-    return TRUE;
+  g_autoptr(GTlsCertificate) identity = NULL;
   const char *key = config->key != NULL ? config->key : config->cert;
-  dialer->identity = g_tls_certificate_new_from_files(config->cert, key, error);
-  if (dialer->identity == NULL)
+  if (config->cert != NULL &&
+      (identity = g_tls_certificate_new_from_files(config->cert, key, error)) == NULL) {
     g_prefix_error(error, "cert=%s, key=%s: ", config->cert, key);
-  return dialer->identity != NULL;
+    return FALSE;
+  }
+  g_set_object(&dialer->authorities, authorities);
+  g_set_object(&dialer->identity, identity);
+  return TRUE;
 }
 
 static gboolean is_endpoint(GUri *uri) {
@@ -83,11 +89,12 @@ Dialer *dialer_new(const char *endpoint, const QfsEtcdConfig *config, GError **e
     return NULL;
   }
   Dialer *dialer = g_new0(Dialer, 1);
+  dialer->config = config;
   dialer->uri = g_uri_ref(uri);
   const char *host = g_uri_get_host(uri);
   dialer->authority = g_strdup_printf(strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d", host,
                                       g_uri_get_port(uri) > 0 ? g_uri_get_port(uri) : DEFAULT_PORT);
-  if (uses_tls(dialer) && !read_certificates(dialer, config, error))
+  if (uses_tls(dialer) && !read_certificates(dialer, error))
     g_clear_pointer(&dialer, dialer_free);
   return dialer;
 }
@@ -150,6 +157,7 @@ static void start_tls(Attempt *attempt) {
     return;
   }
   GTlsConnection *tls = G_TLS_CONNECTION(attempt->stream);
+  read_certificates(attempt->dialer, NULL); /* they may have been renewed */
   if (attempt->dialer->authorities != NULL)
     g_tls_connection_set_database(tls, attempt->dialer->authorities);
   if (attempt->dialer->identity != NULL)

@@ -11,7 +11,8 @@
 
 typedef struct Dialer Dialer;
 
-/* Checks the form of `endpoint`, and reads the certificates that `config` names. */
+/* Checks the form of `endpoint`, and reads the certificates that `config` (borrowed) names.
+ * Each connection reads them again. */
 Dialer *dialer_new(const char *endpoint, const QfsEtcdConfig *config, GError **error);
 /* Cancel the attempt first, if one is under way. */
 void dialer_free(Dialer *dialer);

@@ -130,6 +130,9 @@ static const char *find_difference(const Member *member, const Pb__RangeResponse
     if (!g_bytes_equal(format, shared->format))
       return "it does not have this store any more";
   }
+  /* A restored cluster counts terms anew. A member tells 0 until it has applied an entry. */
+  if (range->header->raft_term != 0 && range->header->raft_term < member->term)
+    return "its Raft term went back";
   return range->header->revision < member->probed_revision ? "its revision went back" : NULL;
 }
 

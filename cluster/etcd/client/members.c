@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #define LATE_PROBE_MS 200
+#define LONG_OUTAGE_US (30 * G_USEC_PER_SEC)
 #define QUORUM_MS_MIN 2000 /* more than the time between two probes */
 
 #define FOR_EACH_MEMBER(member, members)                                                           \
@@ -98,6 +99,7 @@ void members_tick(Members *members, guint tick_ms, gboolean hurry) {
     return;
   const Member *chosen = members_choose(members);
   hurry |= chosen == NULL || chosen->silent_ms >= LATE_PROBE_MS;
+  hurry &= qfs_boottime_us() - members->answered_us < LONG_OUTAGE_US;
   FOR_EACH_MEMBER(member, members) {
     member_tick(member, tick_ms, hurry);
   }
@@ -173,6 +175,7 @@ Members *members_new(const QfsEngineConfig *config, Http *http, GError **error) 
       .http = http,
       .on_probed = on_probed,
       .user_data = members};
+  members->answered_us = qfs_boottime_us();
   members->all = g_ptr_array_new_null_terminated(1, (GDestroyNotify)member_free, TRUE);
   for (char **endpoint = etcd->endpoints; *endpoint != NULL; endpoint++) {
     Member *member = member_new(&members->shared, *endpoint, error);

@@ -4,7 +4,6 @@
 #define FORMAT_HEAD "quorumfs 1 "
 #define BUCKET_KEY "bucket"
 #define PATIENCE_MS_MIN 5000
-#define STRAGGLER_US G_USEC_PER_SEC /* the wait for other members when one is usable */
 
 #define REFUSE(error, ...)                                                                         \
   (g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, __VA_ARGS__), FALSE)
@@ -51,7 +50,8 @@ static gboolean reach_cluster(Opening *opening, GError **error) {
   gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
   while (members_count(members, MEMBER_UP) == 0 && has_hope(members) && network_turn(deadline_us))
     continue;
-  deadline_us = MIN(deadline_us, qfs_boottime_us() + STRAGGLER_US);
+  /* The others get less time: one machine that is off must not hold every mount up. */
+  deadline_us = MIN(deadline_us, qfs_boottime_us() + opening->patience_us / 5);
   while (has_open_question(members) && network_turn(deadline_us))
     continue;
   g_autofree char *faults = members_explain(members);
