@@ -111,6 +111,8 @@ static void finish_other(Call *call, const GrpcResult *result) {
 static void on_result(const GrpcResult *result, gpointer data) {
   Call *call = data;
   call->sent = NULL;
+  if (call->kind == COMPACT)
+    call->calls->may_not_compact = rpc_is_denied(result);
   if (result->code != GRPC_OK)
     fail(call, rpc_outcome(result), result->reason);
   else if (call->kind <= WRITING_TXN)
@@ -210,6 +212,19 @@ void calls_tick(Calls *calls) {
 gboolean calls_are_late(Calls *calls) {
   const Call *oldest = g_queue_peek_head(&calls->under_way);
   return oldest != NULL && qfs_boottime_us() - oldest->sent_us >= LATE_US;
+}
+
+void calls_status(const Calls *calls, QfsSharedStatus *status) {
+  status->requests = calls->requests;
+  status->read_us = calls->read_us;
+  status->write_us = calls->write_us;
+  if (calls->may_not_compact) {
+    g_autofree char *other = status->warning;
+    status->warning = g_strjoin("; ",
+                                "etcd does not let this user compact its history: start etcd with "
+                                "--auto-compaction-retention=5m, and mount with compact=0",
+                                other, NULL);
+  }
 }
 
 void calls_abort(Calls *calls) {

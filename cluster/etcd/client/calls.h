@@ -13,6 +13,7 @@ typedef struct {
   Members *members;
   GQueue under_way;                    /* the oldest first */
   guint64 requests, read_us, write_us; /* as in QfsSharedStatus */
+  gboolean may_not_compact;            /* etcd has denied the last compaction */
 } Calls;
 
 void calls_txn(Calls *calls, const EtcdTxn *txn, EtcdDone done, gpointer user_data);
@@ -25,5 +26,7 @@ void calls_compact(Calls *calls, gint64 revision, EtcdDone done, gpointer user_d
 void calls_tick(Calls *calls);
 /* Has a request waited so long that its member may have failed? */
 gboolean calls_are_late(Calls *calls);
+/* Fills in `requests` and the times, and may add to `warning`. */
+void calls_status(const Calls *calls, QfsSharedStatus *status);
 /* Ends all requests. */
 void calls_abort(Calls *calls);

@@ -77,7 +77,7 @@ static void conclude(Member *member, MemberState state, const char *fault) {
 }
 
 static void conclude_failure(Member *member, const GrpcResult *result) {
-  if (result->code == GRPC_PERMISSION_DENIED) {
+  if (rpc_is_denied(result)) {
     g_autofree char *fault = g_strdup_printf(
         "permission denied: the user has no right to the prefix %s", member->shared->prefix);
     conclude(member, MEMBER_DENIES, fault);
@@ -93,7 +93,7 @@ static void conclude_failure(Member *member, const GrpcResult *result) {
 static void on_status(const GrpcResult *result, gpointer data) {
   Member *member = data;
   RPC_AUTO Pb__StatusResponse *status = rpc_unpack(&pb__status_response__descriptor, result);
-  if (strstr(result->reason, "permission denied") != NULL) {
+  if (rpc_is_denied(result)) {
     member->hides_status = TRUE;
     member->metrics_due_us = 0;
     probe(member);

@@ -168,8 +168,15 @@ gboolean rpc_add_range(GPtrArray *ranges, const char *prefix, const Pb__RangeRes
   return TRUE;
 }
 
+/* Some services give the errors of etcd's auth package no code of their own. */
+gboolean rpc_is_denied(const GrpcResult *result) {
+  return result->code == GRPC_PERMISSION_DENIED ||
+         strstr(result->reason, "auth: permission denied");
+}
+
 gboolean rpc_wants_login(const GrpcResult *result) {
   return result->code == GRPC_UNAUTHENTICATED || strstr(result->reason, "user name is empty") ||
+         strstr(result->reason, "invalid auth token") ||
          strstr(result->reason, "revision of auth store is old") ||
          strstr(result->reason, "revision in header is old");
 }

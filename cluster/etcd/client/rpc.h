@@ -29,5 +29,7 @@ gboolean rpc_add_range(GPtrArray *ranges, const char *prefix, const Pb__RangeRes
 
 /* What a failed call has done. ETCD_UNKNOWN unless etcd's answer leaves no doubt. */
 EtcdOutcome rpc_outcome(const GrpcResult *result);
+/* Does the user lack a right? */
+gboolean rpc_is_denied(const GrpcResult *result);
 /* Has etcd refused the call because its token is missing, expired or out of date? */
 gboolean rpc_wants_login(const GrpcResult *result);

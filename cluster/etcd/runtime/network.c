@@ -116,9 +116,7 @@ void network_tick(Network *network) {
 
 void network_status(const Network *network, QfsEngineStatus *status) {
   members_status(network->members, status);
-  status->shared->requests = network->calls.requests;
-  status->shared->read_us = network->calls.read_us;
-  status->shared->write_us = network->calls.write_us;
+  calls_status(&network->calls, status->shared);
   if (network->bucket != NULL)
     bucket_status(network->bucket, status->shared);
 }
