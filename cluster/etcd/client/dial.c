@@ -118,6 +118,11 @@ static const char *explain(const Attempt *attempt, const GError *error) {
     return "connection refused";
   if (g_error_matches(error, G_TLS_ERROR, G_TLS_ERROR_CERTIFICATE_REQUIRED))
     return "it wants a client certificate that it trusts (see cert= and key=)";
+  if (g_error_matches(error, G_TLS_ERROR, G_TLS_ERROR_NOT_TLS) ||
+      g_error_matches(error, G_TLS_ERROR, G_TLS_ERROR_EOF) ||
+      g_error_matches(error, G_IO_ERROR, G_IO_ERROR_BROKEN_PIPE))
+    return "it broke the TLS handshake off: it has no TLS, or does not trust the client "
+           "certificate (see cert= and key=)";
   return error->message;
 }
 
