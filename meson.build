@@ -32,6 +32,7 @@ subdir('fs')        # fs_lib, fs_dep
 
 etcd_module = shared_module('quorumfs-etcd', etcd_build, name_prefix: '', link_whole: etcd_lib,
   dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden',
+  link_args: get_option('b_lundef') ? '-Wl,--no-undefined' : [],
   install: true, install_dir: 'lib/quorumfs', install_mode: 'rw-r--r--', install_tag: 'runtime')
 quorumfs_exe = executable('quorumfs', 'cluster/etcd_module.c', etcd_build,
   'fs/cli/main.c', 'fs/mount/mount_users.c', 'fs/mount/mount_guard.c', 'fs/mount/daemon.c', 'fs/mount/temporary.c', 'fs/serve.c', 'fs/mount/process_limits.c', 'fs/control/metrics_http.c',

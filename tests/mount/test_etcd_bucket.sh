@@ -40,7 +40,7 @@ passes "a long value is written, though uploads fail at first" cp "$work/long" "
 is "$(grep -c ' 503$' "$etcd_dir/gateway.log")" 3 "three did"
 passes "a host with a session token reads it" cmp "$work/long" "$work/b/long"
 passes "the pieces are below the store's identity" \
-  test -d "$work/s3/bucket/a/folder/$(host_status a .store)"
+  test -d "$work/s3/bucket/a/folder/$(host_status a .store_id)"
 
 echo 1000 403 QuotaExceeded >"$work/fault"
 has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "a full bucket gives ENOSPC"

@@ -51,7 +51,7 @@ mount_is_refused "$good,prefix=/quorumfs-new" "another format" "a store of a lat
 etcd_endpoints=https://$etcd_host:1+$etcd_endpoints mount_host a prefix=/own || exit 1
 is "$(echo blue >"$work/a/colour" && cat "$work/a/colour")" blue \
   "rights to PREFIX/ are enough, and an endpoint may be down"
-is "quorumfs 1 $(host_status a .store)" "$(etcd_ctl get /own/format --print-value-only)" \
+is "quorumfs 1 $(host_status a .store_id)" "$(etcd_ctl get /own/format --print-value-only)" \
   "the store has a format and an identity"
 within 60 host_shows a '.quota_bytes == 2147483648'
 is $? 0 "the quota is found over TLS"

@@ -34,9 +34,6 @@ static gint64 revision_of(const Pb__Event *event) {
 
 static void deliver_revision(Watch *watch, Pb__Event **events, gsize count) {
   MemberShared *shared = &watch->members->shared;
-  const gint64 revision = revision_of(events[0]);
-  if (revision < watch->next_revision)
-    return;
   g_autoptr(GArray) rows = etcd_rows_new();
   for (gsize i = 0; i < count; i++) {
     const EtcdOutcome outcome = add_event(rows, shared->prefix, events[i]);
@@ -45,8 +42,7 @@ static void deliver_revision(Watch *watch, Pb__Event **events, gsize count) {
       return;
     }
   }
-  watch->next_revision = revision + 1;
-  shared->revision = MAX(shared->revision, revision);
+  shared->revision = MAX(shared->revision, revision_of(events[0]));
   watch->func(ETCD_OK, rows, watch->user_data);
 }
 
@@ -81,14 +77,10 @@ void watch_start(Watch *watch, const char *key, const char *end, gint64 revision
   watch_stop(watch);
   watch->func = func;
   watch->user_data = user_data;
-  watch->next_revision = revision;
   watch->member = members_choose(watch->members);
   if (watch->member == NULL)
     return;
-  /* Begin one revision early. Before 3.5.16, a watch that begins at the very revision of a
-   * compaction misses its deletions, and is not told. */
-  g_autoptr(GBytes) message = rpc_pack_watch(watch->members->shared.prefix, key, end,
-                                             revision > 1 ? revision - 1 : revision);
+  g_autoptr(GBytes) message = rpc_pack_watch(watch->members->shared.prefix, key, end, revision);
   watch->stream = login_call(watch->member->login, &(GrpcRequest){ETCD_METHOD("Watch/Watch"),
                                                                   message, TRUE, on_result, watch});
 }

@@ -11,7 +11,6 @@ typedef struct {
   gpointer user_data;
   Member *member; /* NULL: none was usable, and the next tick ends the watch */
   LoginCall *stream;
-  gint64 next_revision;
   guint generation; /* shows that `func` has started another watch */
 } Watch;
 
