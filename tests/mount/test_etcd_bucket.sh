@@ -28,7 +28,7 @@ is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "none of these ha
 
 head -c 5M /dev/urandom >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
-mount_host a "$signed,garbage_delay=3" || exit 1
+mount_host a "$signed,garbage_delay=3,lease=5" || exit 1
 passes "a store gets a bucket later, and keeps its values" cmp "$work/long" "$work/a/early"
 mount_is_refused "$etcd" "in a bucket" "from then on chunks= is needed"
 mount_is_refused "$etcd,$signed,chunks=$gateway/bucket" "another bucket" "and must be the same"
@@ -46,12 +46,13 @@ echo 1000 403 QuotaExceeded >"$work/fault"
 has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "a full bucket gives ENOSPC"
 is "$({ shown_by_host a && shown_by_host b; } | grep -c 'secret[-/]')" 0 "no secret is shown"
 
+kill_host a
+within 120 grep -q '^GET .*?marker=.* 200$' "$etcd_dir/gateway.log"
+is $? 0 "the pieces of a host that died are listed, page by page"
 only_marker_is_left() { [ "$(count_objects)" = 1 ]; }
-rm -f "$work/a/long" "$work/a/more"
+rm -f "$work/b/long" "$work/b/more"
 within 120 only_marker_is_left
 is $? 0 "the pieces of a removed value are deleted"
-passes "after a listing of several pages" grep -q '^GET .*?marker=.* 200$' "$etcd_dir/gateway.log"
 is "$(grep -E '^(GET|DELETE) .* 403$' "$etcd_dir/gateway.log")" "" "no signature was rejected"
-unmount_host a
 unmount_host b
 finish
