@@ -356,9 +356,14 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
   answer_unlock(call, handle);
 }
 
+/* Other hosts may make and remove the name any number of times between two requests. */
+static gboolean may_create_again(QfsCall *call) {
+  return call->fs->is_shared ? !g_atomic_int_get(&call->answered) : call->attempts++ < 8;
+}
+
 static void create_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  if (request->status == QFS_EXISTS && (call->fi.flags & O_EXCL) == 0 && call->attempts++ < 8) {
+  if (request->status == QFS_EXISTS && (call->fi.flags & O_EXCL) == 0 && may_create_again(call)) {
     call->got = TRUE; /* somebody was faster: open that */
     run_create(call);
     return;
@@ -393,7 +398,7 @@ static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
 
 static void create_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  if (request->status == QFS_NOT_FOUND && call->attempts++ < 8) {
+  if (request->status == QFS_NOT_FOUND && may_create_again(call)) {
     call->got = FALSE; /* gone again */
     run_create(call);
     return;

@@ -16,7 +16,7 @@ writes() { echo x >"$work/$1/probe"; }
 all_write() { writes h1 && writes h2 && writes h3; }
 recovers() { # FROM-WHAT
   within 120 all_write || not_ok "all hosts write again after $1"
-  sleep 1
+  sleep $((1 + operations / 20000))
 }
 
 lose_member() { # NUMBER WHAT

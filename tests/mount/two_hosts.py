@@ -9,6 +9,7 @@ import fcntl
 import mmap
 import os
 import pathlib
+import random
 import signal
 import sqlite3
 import struct
@@ -269,6 +270,42 @@ def attribute_lists(a, b):
     (a / "f").touch()
     together((add, a / "f", "a"), (add, b / "f", "b"))
     same(len(os.listxattr(a / "f")), 30)
+
+
+@case
+def scramble(a, b):
+    """random changes of a few names give only a disk's errors, and both hosts agree in the end"""
+    def hold(path, other):
+        with raw(path, "a+b") as file:
+            outcome(other.rename, path)
+            try:
+                number = os.fstat(file.fileno()).st_ino
+                file.write(b"held")
+                os.fchmod(file.fileno(), 0o640)
+                os.pread(file.fileno(), 9, 0)
+                same(os.fstat(file.fileno()).st_ino, number)
+            except OSError as error:
+                raise AssertionError("an open file fails") from error
+
+    changes = [hold, os.rename, os.rename, os.link, lambda p, _: p.unlink(),
+               lambda p, _: p.read_bytes(), lambda p, _: p.write_bytes(b"w" * 300),
+               lambda p, _: append(p, b"a"), lambda p, _: os.truncate(p, 2),
+               lambda p, _: os.setxattr(p, "user.x", b"v"), lambda p, _: os.listdir(p.parent)]
+
+    def work(top):
+        for _ in range(int(os.environ.get("SCRAMBLE_STEPS", 60))):
+            with contextlib.suppress(FileNotFoundError, FileExistsError):
+                if random.random() < 0.1:
+                    os.rename(*(top / name for name in random.sample("de", 2)))
+                paths = random.sample(["x", "y", "d/x", "e/x"], 2)
+                random.choice(changes)(*(top / path for path in paths))
+
+    def state(top):
+        return {path.relative_to(top): (path.read_bytes(), path.stat().st_ino, path.stat().st_nlink)
+                for path in top.rglob("[xy]")}
+    (a / "d").mkdir()
+    together(*[(work, a), (work, b)] * 2)
+    same(state(a), state(b))
 
 # ---- locks ----
 
