@@ -8,7 +8,7 @@
  * returns without touching anything. The engine runs the rule again from its beginning when it has
  * the answer, and whenever an earlier answer has become wrong. So one engine can lock what is read
  * (replicas/requests/transaction.c), and another can compare it at the commit
- * (tests/lib/kv_table.c). Source: the retry loop of FoundationDB's transactions.
+ * (etcd/requests/transaction.c). Source: the retry loop of FoundationDB's transactions.
  *
  * An engine promises:
  *  T1. All answers to the last run of the rule hold at one moment, and the writes happen then.

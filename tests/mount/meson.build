@@ -22,6 +22,7 @@ mount_tests = {
   'etcd_hosts': 900,
   'etcd_mounting': 300,
   'etcd_status': 600,
+  'etcd_values': 600,
   'incidents': 600,
   'earlier_store': 900,
   'nodes': 300,

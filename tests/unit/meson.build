@@ -51,3 +51,6 @@ test('version', find_program('python3'), args: [files('test_version.py'), meson.
 test('mount_users', executable('test_mount_users', 'test_mount_users.c', '../../fs/mount/mount_users.c', dependencies: fs_dep), suite: 'unit', protocol: 'tap')
 test('arrows', find_program('python3'), args: [files('test_arrows.py'), meson.project_source_root(), meson.project_build_root()], suite: 'unit',
   protocol: 'tap', depends: quorumfs_exe)
+test('etcd_formats', executable('test_etcd_formats', 'test_etcd_formats.c', '../../cluster/etcd/coherence/lock_list.c',
+    '../../cluster/etcd/protocol/codec.c', '../../cluster/etcd/protocol/schema.c', '../../cluster/etcd/values/chunk_map.c',
+    dependencies: storage_dep), suite: 'unit', protocol: 'tap')

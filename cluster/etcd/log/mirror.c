@@ -4,8 +4,10 @@
 
 #include <string.h>
 
-/* A watch that brings nothing for so long, although something is expected, has stalled. */
-#define STALL_US (2 * G_USEC_PER_SEC)
+/* A watch that brings nothing for so long, although something is expected, has stalled. The time
+ * doubles each time, since etcd sends a backlog as one message, which may take long. */
+#define STALL_US ((gint64)2 * G_USEC_PER_SEC)
+#define STALLS_MAX 5
 
 static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
@@ -77,6 +79,7 @@ static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) 
   for (guint i = 0; i < events->len; i++)
     apply(mirror, &g_array_index(events, EtcdRow, i));
   mirror->applied = revision;
+  mirror->stalls = 0;
   mirror->watch_anew_us = G_MAXINT64;
   mirror->on_applied((GArray *)events, mirror->io->user_data);
   mirror->io->wake(mirror->io->user_data);
@@ -117,6 +120,7 @@ void etcd_mirror_step(EtcdMirror *mirror) {
   if (mirror->needs_snapshot)
     take_snapshot(mirror);
   if (!mirror->needs_snapshot && etcd_now_us(mirror->io) >= mirror->watch_anew_us) {
+    mirror->stalls += mirror->watch_anew_us != 0 && mirror->stalls < STALLS_MAX;
     mirror->watch_anew_us = G_MAXINT64;
     /* One revision early: a watch that begins at that of a compaction misses its deletions, and
      * etcd before 3.5.16 does not say so. A snapshot has just shown that there is none. */
@@ -131,7 +135,7 @@ gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
   if (mirror->applied != 0 && mirror->applied >= revision)
     return TRUE;
   if (mirror->watch_anew_us == G_MAXINT64 && !BROKEN(etcd_stalled_watch_kept))
-    mirror->watch_anew_us = etcd_now_us(mirror->io) + STALL_US;
+    mirror->watch_anew_us = etcd_now_us(mirror->io) + (STALL_US << mirror->stalls);
   return FALSE;
 }
 

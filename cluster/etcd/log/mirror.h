@@ -36,6 +36,7 @@ typedef struct {
   gboolean needs_snapshot;
   EtcdFuture *snapshot, *confirmation;
   gint64 watch_anew_us; /* G_MAXINT64: the watch is good */
+  guint stalls;         /* watches in a row that were given up without an event */
 } EtcdMirror;
 
 void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied);

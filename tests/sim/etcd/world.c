@@ -32,7 +32,8 @@ static const Mix mixes[] = {
      {[GET] = 20, [READ] = 10, [PUT] = 10, [PATCH] = 5, [TRUNCATE] = 2, [STAGE] = 10, [UNLINK] = 5,
       [KEEP] = 5}},
     {"/etcd/moves", 30, TRUE, 2, 0, 500, 1, 1500, {[MKDIR] = 1, [RENAME] = 70, [EXCHANGE] = 10}},
-    {"/etcd/tombstones", 10, TRUE, 1, 0, 500, 2, 1500, {[GET] = 200, [DELETE] = 2, [GC] = 1}},
+    {"/etcd/tombstones", 10, TRUE, 1, 0, 500, 2, 1500,
+     {[GET] = 300, [PUT] = 1, [DELETE] = 3, [GC] = 2}},
     {"/etcd/appends", 10, TRUE, 1, 0, 600, 1, 300, {[APPEND] = 100}},
 };
 // clang-format on
@@ -149,7 +150,7 @@ static void check_recovery(World *world) {
   make_space(NULL, world->server);
   run_until_idle(world);
   for (guint i = 0; i < world->n_machines; i++) {
-    world->machines[i]->config.timeout_ms = 15000;
+    world->machines[i]->config.timeout_ms = 30000;
     clients_probe(world->machines[i]);
   }
   run_until_idle(world);

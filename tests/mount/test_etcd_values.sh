@@ -1,0 +1,111 @@
+#!/usr/bin/env bash
+# Goal: long values over etcd have the right bytes on every host, and leave no garbage.
+# KILLED_MIB=1024 is the size of the value whose writer is killed halfway.
+. "$(dirname "$0")/../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+
+start_etcd || exit 1
+options=garbage_delay=3,timeout=30000
+a=$work/a b=$work/b MIB=$((1 << 20))
+count_keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1/" | grep -c .; }
+eventually() { within 120 "${@:2}"; is $? 0 "$1"; } # NAME COMMAND...
+has_objects() { [ "$(count_objects)" -eq "$1" ]; }
+has_more_objects() { [ "$(count_objects)" -gt "$1" ]; }
+has_no_keys() { [ "$(count_keys "$1")" -eq 0 ]; }
+head -c 8M /dev/urandom >"$work/8"
+
+# ---- without an object store ----
+mount_host a $options || exit 1
+passes "8 MiB stay in etcd" cp "$work/8" "$a/in-etcd"
+fails_with 1 "File too large" "one more piece does not" \
+  dd if="$work/8" of="$a/in-etcd" bs=1M count=1 oflag=append conv=notrunc status=none
+eventually "they are pieces" not has_no_keys data/p
+unmount_host a
+
+start_s3 && mount_host b $options && mount_host a $options,lease=3 || exit 1
+passes "a store that gets a bucket keeps its pieces in etcd" cmp "$work/8" "$b/in-etcd"
+rm "$b/in-etcd"
+empty=$(count_objects)
+
+# ---- around the borders of regions, by two hosts in turns ----
+cat >"$work/borders.py" <<'END'
+import ctypes, os, random, sys
+REGION, NEAR = 16 << 20, 300000
+draw = random.Random(19)
+punch = ctypes.CDLL(None).fallocate
+model, *hosts = (os.open(path, os.O_RDWR | os.O_CREAT) for path in sys.argv[1:])
+borders = [REGION, 2 * REGION, 200 * REGION]
+def place():
+    return draw.choice(borders) + draw.choice([0, draw.randrange(-NEAR, NEAR)])
+for turn in range(40):
+    at, other, data, roll = place(), place(), draw.randbytes(draw.randrange(1, NEAR)), draw.random()
+    for fd in model, hosts[turn % 2]:
+        if roll < 0.7:
+            assert os.pwrite(fd, data, at) == len(data)
+        elif roll < 0.85:
+            os.ftruncate(fd, at)
+        else:
+            assert punch(fd, 3, ctypes.c_int64(min(at, other)), ctypes.c_int64(abs(at - other) + 1)) == 0
+    reader = hosts[1 - turn % 2]
+    for start in (border - NEAR for border in borders):
+        expected = os.pread(model, 3 * NEAR, start)
+        assert os.pread(reader, 3 * NEAR, start) == expected, turn
+        first = start + len(expected) - len(expected.lstrip(b"\0"))
+        if first < start + len(expected):
+            assert start - 65536 <= os.lseek(reader, start - REGION // 2, os.SEEK_DATA) <= first, turn
+            assert start + 4 * NEAR > os.lseek(reader, first, os.SEEK_HOLE) > first, turn
+END
+passes "writes, holes and cuts across regions read the same on the other host" \
+  python3 "$work/borders.py" "$work/model" "$a/borders" "$b/borders"
+rm "$a/borders" "$work/model"
+passes "the pieces of removed values leave the bucket" within 120 has_objects "$empty"
+eventually "and etcd" has_no_keys data/p
+
+# ---- a writer dies ----
+echo old >"$a/big"
+half=$((${KILLED_MIB:-16} / 2))
+mkfifo "$work/input"
+"$QUORUMFS" put "$a/big" - <"$work/input" 2>/dev/null &
+exec 5>"$work/input"
+for ((i = 0; i < half; i += 8)); do cat "$work/8"; done >&5
+passes "half of a long put is in the bucket" within 120 has_more_objects $((empty + half / 2))
+is "$(cat "$b/big")" old "another host reads the old value meanwhile"
+kill_host a
+killed_ms=$(now_ms)
+exec 5>&-
+wait $!
+is $? 1 "the put fails with its host"
+is "$(cat "$b/big")" old "the old value stays"
+passes "the other host collects the pieces" within 120 has_objects "$empty"
+diag "$half MiB were gone $(($(now_ms) - killed_ms)) ms after the kill"
+eventually "and their map" has_no_keys data/r
+fusermount3 -uz "$a"
+mount_host a $options || exit 1
+
+# ---- a slow reader ----
+"$QUORUMFS" put "$a/big" - <"$work/8" >/dev/null
+exec 5<"$b/big"
+head -c $MIB <&5 >"$work/read"
+"$QUORUMFS" put "$a/big" new >/dev/null
+eventually "a reader pins the version that another host replaces" not has_no_keys fs/h/pin
+"$QUORUMFS" gc "$a" >/dev/null
+cat <&5 >>"$work/read"
+exec 5<&-
+passes "and reads it to its end after a collection" cmp "$work/8" "$work/read"
+is "$(cat "$b/big")" new "the next reader gets the new value"
+passes "then the pieces go" within 120 has_objects "$empty"
+
+# ---- damage ----
+head -c 200000 "$work/8" | "$QUORUMFS" put "$a/rots" - >/dev/null
+piece=$(find "$work/s3" -name '*._S3rver_object' -size +100k)
+printf rottenrotten | dd of="$piece" bs=1 seek=70000 conv=notrunc status=none
+fails_with 1 "Input/output error" "a rotten piece is an error" cp "$b/rots" /dev/null
+has "$(cat "$b/.quorumfs/last-error")" "is damaged" "last-error says so"
+rm "${piece%_object}"_*
+fails_with 1 "Input/output error" "so is a missing one" cp "$b/rots" /dev/null
+has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error says that, too"
+echo fine >"$b/rots"
+is "$(cat "$a/rots")" fine "such a value can be replaced"
+unmount_host a
+unmount_host b
+finish

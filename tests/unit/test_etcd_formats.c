@@ -1,0 +1,150 @@
+/* test_etcd_formats.c - keys and values of a store in etcd, and lists of locks. */
+#include "cluster/etcd/coherence/lock_list.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/values/chunk_map.h"
+
+#include <string.h>
+
+#define BYTES 12
+#define OWNERS 2
+
+static void test_keys(void) {
+  g_autofree char *name = g_strnfill(QFS_NAME_MAX, '\xff'),
+                  *longest = qfs_key_in(G_MAXUINT64, name);
+  const char *const keys[] = {"", "0", "1", "a", "10/a", "11/1", "/link/1", longest};
+  for (guint i = 0; i < G_N_ELEMENTS(keys); i++) {
+    const EtcdKey key = etcd_file_key(ETCD_ENTRIES, keys[i]),
+                  root = etcd_directory_table(ETCD_ENTRIES, "");
+    g_assert_cmpstr(etcd_key_file(key.text), ==, keys[i]);
+    g_assert_cmpint(g_str_has_prefix(key.text, root.text), ==,
+                    qfs_key_dir(keys[i]) == QFS_ROOT_NUMBER);
+    g_assert_cmpuint(strlen(etcd_after(key.text).text), ==, strlen(key.text) + 1);
+  }
+}
+
+static QfsRecord *draw_record(gsize tail_len) {
+  QfsRecord *record = qfs_record_new("7/k");
+  for (guint i = 0; i < sizeof record->attr; i++)
+    ((guint8 *)&record->attr)[i] = (guint8)g_test_rand_int();
+  record->kind = QFS_KIND_VALUE;
+  record->timestamp = G_MAXUINT64;
+  record->number = 8;
+  record->digest = 9;
+  record->object = (QfsObjectId){10, 11};
+  record->tail_offset = 12;
+  record->attr.size = record->tail_offset + tail_len;
+  qfs_set_bytes(&record->spans, qfs_spans_new(13, 14));
+  qfs_set_bytes(&record->xattrs, g_bytes_new_static("list", 4));
+  qfs_set_bytes(&record->tail, g_bytes_new_take(g_strnfill(tail_len, 'x'), tail_len));
+  return record;
+}
+
+static GBytes *flipped(GBytes *bytes, gsize at) {
+  GByteArray *copy = g_bytes_unref_to_array(g_bytes_ref(bytes));
+  copy->data[at] ^= (guint8)g_test_rand_int_range(1, 256);
+  return g_byte_array_free_to_bytes(copy);
+}
+
+static void test_records(void) {
+  for (gsize len = 250; len < 260; len++) {
+    g_autoptr(QfsRecord) record = draw_record(len);
+    g_autoptr(GBytes) value = etcd_record_encode(record), rotten_tail = flipped(record->tail, 3);
+    g_autoptr(QfsRecord) again = etcd_record_decode("7/k", value, record->tail, 1, NULL);
+    g_assert_cmpint(qfs_record_compare(record, again), ==, 0);
+    if (etcd_has_tail_apart(record))
+      g_assert_null(etcd_record_decode("7/k", value, rotten_tail, 1, NULL));
+    for (gsize at = 0; at < g_bytes_get_size(value); at++) {
+      g_autoptr(GBytes) rotten = flipped(value, at), cut = g_bytes_new_from_bytes(value, 0, at);
+      g_assert_null(etcd_record_decode("7/k", rotten, NULL, 1, NULL));
+      g_assert_null(etcd_record_decode("7/k", cut, NULL, 1, NULL));
+    }
+  }
+}
+
+static void test_regions(void) {
+  EtcdRegion region = {.number = 3};
+  g_assert_null(etcd_region_encode(&region));
+  for (guint64 write = 1; write < 200; write++) {
+    EtcdPlace place = {{5, write}, 0, 0};
+    const guint first = (guint)g_test_rand_int_range(0, ETCD_REGION_CHUNKS);
+    for (guint i = first; i < MIN(first + 20, ETCD_REGION_CHUNKS); i++) {
+      place.length = g_test_rand_bit() ? QFS_CHUNK_SIZE : (guint32)g_test_rand_int_range(0, 3);
+      region.place[i] = place.length > 0 ? place : (EtcdPlace){0};
+      place.offset += place.length > 0 ? ETCD_CHECKSUM_BYTES + place.length : 0;
+    }
+    g_autoptr(GBytes) value = etcd_region_encode(&region);
+    g_autofree EtcdRegion *again = etcd_region_decode(3, value);
+    g_assert_cmpmem(again, sizeof *again, &region, sizeof region);
+  }
+}
+
+/* Whoever may write to etcd can make checksums that are right. */
+static void test_nonsense(void) {
+  for (guint round = 0; round < 20000; round++) {
+    GByteArray *out = g_byte_array_new();
+    for (int n = g_test_rand_int_range(0, 30); n > 0; n--)
+      etcd_write_number(out, g_test_rand_int_range(0, 8) > 0
+                                 ? (guint64)g_test_rand_bit()
+                                 : G_MAXUINT64 >> g_test_rand_int_range(0, 64));
+    g_autoptr(GBytes) value = etcd_seal(out);
+    g_autoptr(QfsRecord) record = etcd_record_decode("k", value, NULL, 1, NULL);
+    g_autofree EtcdRegion *region = etcd_region_decode(0, value);
+    g_assert_true(record == NULL || qfs_record_is_sound(record));
+    for (guint i = 0; region != NULL && i < ETCD_REGION_CHUNKS; i++)
+      g_assert_cmpuint(region->place[i].length, <=, QFS_CHUNK_SIZE);
+    g_array_unref(etcd_lock_list_decode(value));
+  }
+}
+
+static QfsLock draw_lock(QfsLockMode least) {
+  QfsLock lock = {.mode = (QfsLockMode)g_test_rand_int_range(least, QFS_LOCK_EXCLUSIVE + 1)};
+  lock.owner = (guint64)g_test_rand_int_range(0, OWNERS);
+  lock.first = (guint64)g_test_rand_int_range(0, BYTES);
+  lock.last = (guint64)g_test_rand_int_range((int)lock.first, BYTES);
+  return lock;
+}
+
+static gboolean conflicts(const QfsLockMode *modes, const QfsLock *lock) {
+  for (guint64 at = lock->first; at <= lock->last; at++)
+    if (modes[at] != QFS_LOCK_NONE && MAX(modes[at], lock->mode) == QFS_LOCK_EXCLUSIVE)
+      return TRUE;
+  return FALSE;
+}
+
+static guint count_ranges(const QfsLockMode *modes) {
+  guint n = 0;
+  for (guint at = 0; at < BYTES; at++)
+    n += modes[at] != QFS_LOCK_NONE && (at == 0 || modes[at - 1] != modes[at]);
+  return n;
+}
+
+/* Against a model that has a mode for each owner and byte. */
+static void test_locks(void) {
+  QfsLockMode model[OWNERS][BYTES] = {0};
+  g_autoptr(GArray) list = etcd_lock_list_new();
+  for (guint round = 0; round < 5000; round++) {
+    QfsLock set = draw_lock(QFS_LOCK_NONE), asked = draw_lock(QFS_LOCK_SHARED);
+    etcd_lock_list_set(list, &set);
+    for (guint64 at = set.first; at <= set.last; at++)
+      model[set.owner][at] = set.mode;
+    g_assert_cmpuint(list->len, ==, count_ranges(model[0]) + count_ranges(model[1]));
+    g_autoptr(GBytes) value = etcd_lock_list_encode(list);
+    g_autoptr(GArray) elsewhere = etcd_lock_list_decode(value);
+    g_assert_cmpint(etcd_lock_list_conflict(list, &asked, TRUE) != NULL, ==,
+                    conflicts(model[!asked.owner], &asked));
+    g_assert_cmpint(etcd_lock_list_conflict(elsewhere, &asked, FALSE) != NULL, ==,
+                    conflicts(model[0], &asked) || conflicts(model[1], &asked));
+    asked.is_flock = TRUE;
+    g_assert_null(etcd_lock_list_conflict(elsewhere, &asked, FALSE));
+  }
+}
+
+int main(int argc, char **argv) {
+  g_test_init(&argc, &argv, NULL);
+  g_test_add_func("/etcd-formats/keys", test_keys);
+  g_test_add_func("/etcd-formats/records", test_records);
+  g_test_add_func("/etcd-formats/regions", test_regions);
+  g_test_add_func("/etcd-formats/nonsense", test_nonsense);
+  g_test_add_func("/etcd-formats/locks", test_locks);
+  return g_test_run();
+}
