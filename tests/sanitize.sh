@@ -84,6 +84,8 @@ run_all() { # LOG
   count "unit tests" $? "$1"
   "$build-sanitized/tests/sim/sim" --seeds 40 >"$1" 2>&1
   count "simulator" $? "$1"
+  ETCD_SEEDS=5 "$build-sanitized/tests/sim/sim" --scenario /etcd >"$1" 2>&1
+  count "hosts over etcd" $? "$1"
   for name in acl conf replica requests; do
     rm -rf "$build-sanitized/learned/$name"
     run_fuzzer "$name" -seed=1 -runs=5000 >"$1" 2>&1
