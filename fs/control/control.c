@@ -101,6 +101,9 @@ static const char *key_above(guint64 number, gconstpointer data) {
 static char *path_below(Above above, const char *key) {
   if (above.brought == NULL || key == NULL)
     return control_path_of(above.control, key);
+  char *given = control_rpc_path(above.control, key); /* its directories need not exist */
+  if (given != NULL)
+    return given;
   g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   above.known = known;
   return qfs_key_spell(key, key_above, &above);
@@ -243,7 +246,7 @@ static Entry parse_node(QfsControl *control, const char *rest, guint *out_node) 
   g_autofree char *number = g_strndup(rest, digits);
   guint64 node;
   if (digits == 0 || *rest == '0' ||
-      !g_ascii_string_to_unsigned(number, 10, 1, control->engine->config.nodes, &node, NULL))
+      !g_ascii_string_to_unsigned(number, 10, 0, control->engine->config.nodes, &node, NULL))
     return ENTRY_NONE;
   *out_node = (guint)node;
   if (rest[digits] == '\0')

@@ -20,7 +20,7 @@ gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out
   digits = strspn(number, "0123456789");
   g_autofree char *text = g_strndup(number, digits);
   if (*number == '0' ||
-      !g_ascii_string_to_unsigned(text, 10, 1, control->engine->config.nodes, &node, NULL) ||
+      !g_ascii_string_to_unsigned(text, 10, 0, control->engine->config.nodes, &node, NULL) ||
       !g_str_has_prefix(number + digits, "/keys"))
     return FALSE;
   const char *rest = number + digits + strlen("/keys");

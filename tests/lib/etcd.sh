@@ -78,7 +78,9 @@ etcd_ctl() {
 
 # start_member N: does not wait, for a member without a majority never serves.
 start_member() {
-  start_server "m$1" etcd --name "m$1" --data-dir "$etcd_dir/m$1" --logger zap --log-level warn \
+  # With one thread and few collections it takes less of the processors.
+  start_server "m$1" env GOMAXPROCS=1 GOGC=400 \
+    etcd --name "m$1" --data-dir "$etcd_dir/m$1" --logger zap --log-level warn \
     --listen-client-urls "$(member_url "$1")" --advertise-client-urls "$(member_url "$1")" \
     --listen-peer-urls "$(peer_url "$1")" --initial-advertise-peer-urls "$(peer_url "$1")" \
     --initial-cluster "m1=$(peer_url 1),m2=$(peer_url 2),m3=$(peer_url 3)" --pre-vote \

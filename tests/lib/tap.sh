@@ -9,7 +9,7 @@
 # Tests run beside each other. So each has its mounts in a namespace of its own: what another one starts keeps none of them in use.
 #
 # With OVER_ETCD=plain or tls the store is in three etcd members and an object store (etcd.sh), and is
-# mounted with the further options in OVER_ETCD_OPTIONS.
+# mounted with the further options in OVER_ETCD_OPTIONS. OVER_ETCD=no-s3: long values are in etcd, too.
 #
 # Whatever happens, the exit trap ends the daemons started here, by process id, and unmounts; a
 # watchdog does the same when the test hangs in the mount.
@@ -61,6 +61,11 @@ skip() {
 is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
 # has_nodes NAME: guards points that are about nodes; over etcd it reports them as skipped.
 has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }
+
+# scaled COUNT: so many rounds or files; a part of them with SMALLER=DIVISOR, as in the suite `etcd`.
+scaled() { echo $((($1 + ${SMALLER:-1} - 1) / ${SMALLER:-1})); }
+# at_full_size NAME: guards points that mean nothing with less.
+at_full_size() { [ -z "${SMALLER-}" ] || ! skip "$1" "takes thousands of writes: run it without SMALLER"; }
 
 # is GOT EXPECTED NAME
 is() {
@@ -118,6 +123,9 @@ within() {
     sleep 0.05
   done
 }
+
+# random_bytes COUNT: in few writes; head(1) makes one for each 4 KiB.
+random_bytes() { dd if=/dev/urandom bs=1000000 count="$1" iflag=count_bytes,fullblock status=none; }
 
 now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
 
@@ -223,8 +231,8 @@ on_exit() {
 finish() {
   # Built with a sanitizer, a daemon must end without a word of it.
   if [ -n "${daemon-}" ] && alive "$daemon"; then unmount_store; fi
-  if [ -e "$work/log" ] && grep -qE 'Sanitizer|runtime error:|CRITICAL' "$work/log"; then
-    not_ok "the sanitizers are silent" "$(grep -E -A15 'Sanitizer|runtime error:|CRITICAL' "$work/log" | head -60)"
+  if [ -e "$work/log" ] && grep -qE 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log"; then
+    not_ok "the sanitizers are silent" "$(grep -E -A15 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log" | head -60)"
   fi
   finished=yes
   printf '1..%d\n' "$points"
@@ -306,7 +314,7 @@ mount_witness() { ! is_over_etcd || mount_host witness; }
 load_store() {
   if is_over_etcd; then
     mount_store && mkdir -p "$mnt/load/000" &&
-      (for ((i = 0; i < $1; i++)); do printf value >"$mnt/load/000/$i" || exit; done) &&
+      (for ((i = 0; i < $1; i++)); do printf vvvvv >"$mnt/load/000/$i" || exit; done) &&
       unmount_store
   else
     "${QUORUMFS%/*}/tests/bench/load" "$store" 5 3 "$1" 5 "$1" >/dev/null
@@ -331,11 +339,6 @@ holders() {
 state() { cat "$mnt/.quorumfs/nodes/$1/state"; }
 set_state() { echo "$2" >"$mnt/.quorumfs/nodes/$1/state"; }
 is_up() { [ "$(state "$1")" = up ]; }
-lose_quorum() {
-  local i
-  for i in 1 2 3; do if is_over_etcd; then kill_member $i; else set_state $i crash; fi; done
-  within 60 grep -q '^CANNOT WRITE' "$mnt/.quorumfs/status"
-}
 
 # status_number NAME: of status.json.
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
@@ -434,6 +437,6 @@ if is_over_etcd; then
   # shellcheck source=tests/lib/etcd.sh
   . "$top/tests/lib/etcd.sh"
   if [ "$OVER_ETCD" = tls ]; then start_etcd tls users; else start_etcd; fi || exit 1
-  start_s3 "$OVER_ETCD" || exit 1
+  [ "$OVER_ETCD" = no-s3 ] || start_s3 "$OVER_ETCD" || exit 1
   store_options=$(etcd_options)${OVER_ETCD_OPTIONS:+,$OVER_ETCD_OPTIONS}
 fi

@@ -217,6 +217,8 @@ class Append(Writer):
             flags = os.O_APPEND
         new = latest[len(self.written[subject][-1]):] if flags == os.O_APPEND else latest
         self.written[subject].append(latest)
+        if os.environ.get("OVER_ETCD") and subject.latest() == (ABSENT,):
+            subject.states.append((digest(b""),))  # there open(2) makes the file, as on ext4
         with Closing(subject.names[0], os.O_WRONLY | os.O_CREAT | flags) as descriptor:
             subject.attempt((digest(latest),), lambda: write_all(descriptor, new), self.maybe_sync(descriptor))
         if len(subject.states) == 1:

@@ -43,7 +43,7 @@ CALLS = {
         lambda: os.getxattr(key, "user.quorumfs.timestamp"),
         lambda: os.getxattr(key, "user.quorumfs.version"),
         lambda: os.getxattr(key, "user.quorumfs.birthtime"),
-        lambda: os.getxattr(key, "user.quorumfs.replicas"),
+        lambda: os.environ.get("OVER_ETCD") or os.getxattr(key, "user.quorumfs.replicas"),
         lambda: os.setxattr(key, "user.note", b"1"),
         lambda: os.listxattr(key),
         lambda: os.chmod(key, 0o644),

@@ -135,20 +135,24 @@ not_over_etcd = {
   'it tests what is installed or documented, with stores of its own': [
     'install', 'deb', 'completion', 'recipes', 'documents', 'bench'],
   'it applies, but takes minutes: run it by hand': [
-    'build'],
+    'build', 'programs'],
 }
 # A write takes milliseconds there.
-etcd_sizes = ['CRASH_ROUNDS=1', 'CROSSING_LINES=200', 'CROSSING_SECONDS=4', 'ENTRIES=1200',
-  'EXERCISE_SEEDS=1', 'KILLS=5', 'KILL_ROUNDS=2', 'LARGE_MIB=32', 'NAMES=300', 'ONE_KEY_SECONDS=4',
+etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'CROSSING_SECONDS=4', 'ENTRIES=600',
+  'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100', 'ONE_KEY_SECONDS=4',
   'OVERWRITE_SECONDS=2', 'PERMISSIONS=20']
-etcd_with_tls = ['basics', 'semantics', 'large']
-# Tests that count what is answered from memory need read leases.
-etcd_options = {'one_key': 'read_leases', 'listing_again': 'read_leases', 'times': 'relatime'}
+# OVER_ETCD of tests/lib/tap.sh, where it is not `plain`. S3 refuses a host whose clock is wrong.
+etcd_setups = {'basics': 'tls', 'large': 'tls', 'xattrs': 'tls', 'clock': 'no-s3', 'space': 'no-s3'}
+etcd_options = {'times': 'relatime'}
+foreach name : ['exercise', 'links', 'listing', 'listing_again', 'one_key', 'overlay', 'put', 'rename',
+    'sparse', 'tools']
+  etcd_options += {name: 'read_leases'}
+endforeach
 left_out = []
 foreach reason, names : not_over_etcd
   left_out += names
 endforeach
-foreach name : left_out + etcd_with_tls + etcd_options.keys()
+foreach name : left_out + etcd_setups.keys() + etcd_options.keys()
   assert(name in mount_tests, 'there is no mount test ' + name)
 endforeach
 foreach name, seconds : mount_tests
@@ -158,7 +162,7 @@ foreach name, seconds : mount_tests
   test('etcd-' + name, find_program('bash'), args: files('test_' + name + '.sh'),
     env: etcd_sizes + ['QUORUMFS=' + quorumfs_exe.full_path(),
       'WATCHDOG_SECONDS=@0@'.format(seconds - 30),
-      'OVER_ETCD=' + (name in etcd_with_tls ? 'tls' : 'plain'),
+      'OVER_ETCD=' + etcd_setups.get(name, 'plain'),
       'OVER_ETCD_OPTIONS=' + etcd_options.get(name, '')],
     depends: [quorumfs_exe, exercise_exe, one_key_exe, crossing_exe] + preloads,
     suite: 'etcd', protocol: 'tap', timeout: seconds, priority: seconds)

@@ -9,7 +9,7 @@ clock() { printf '%-31s\n' "$1" | dd of="$work/clock" bs=32 conv=notrunc status=
 clock 0
 mount_store || exit 1
 
-n=0
+n=0 some=$(scaled 40)
 write_some() { # COUNT NAME: keys of their own, and one that is overwritten; all one after another
   local i bad=0
   for ((i = 0; i < $1; i++)); do
@@ -42,11 +42,11 @@ check() { # NAME
 }
 jump() { # SECONDS NAME
   clock "$1"
-  write_some 40 "$2"
+  write_some "$some" "$2"
   check "$2"
 }
 
-write_some 40 "a true clock"
+write_some "$some" "a true clock"
 check "a true clock"
 jump -7200 "two hours back"
 jump 36000 "ten hours ahead"
@@ -80,12 +80,12 @@ for seconds in -86400 86400 -7200; do
   kill_daemon
   clock "$seconds"
   mount_store || exit 1
-  write_some 40 "clock $seconds after a kill"
+  write_some "$some" "clock $seconds after a kill"
   check "clock $seconds after a kill"
   unmount_store
   clock $((-seconds))
   mount_store || exit 1
-  write_some 40 "clock $((-seconds)) after a remount"
+  write_some "$some" "clock $((-seconds)) after a remount"
   check "clock $((-seconds)) after a remount"
 done
 

@@ -46,14 +46,15 @@ is "$(sort "$work/bad" | uniq -c | head -5)" "" \
   "no empty and no mixed read in $(wc -l <"$work/reads") reads beside $(wc -l <"$work/writes") writes, $seconds s"
 passes "readers and writers both got on" many
 
+lines=$(scaled 1000)
 append() { # NUMBER
   local i
-  for ((i = 0; i < 1000; i++)); do echo "appender $1 line $i end" >>"$mnt/appended" || echo failed >>"$work/bad"; done
+  for ((i = 0; i < lines; i++)); do echo "appender $1 line $i end" >>"$mnt/appended" || echo failed >>"$work/bad"; done
 }
 pids=()
 for n in 1 2 3 4 5 6 7 8; do append "$n" & pids+=($!); done
 wait "${pids[@]}"
-is "$(wc -l <"$mnt/appended")" 8000 "8 appenders leave 8,000 lines"
+is "$(wc -l <"$mnt/appended")" $((8 * lines)) "8 appenders leave all their lines"
 # Who appends while the file is open for replacing comes after the truncation.
 python3 - "$mnt/replaced" <<'END'
 import subprocess, sys
@@ -65,8 +66,8 @@ file.write("#\n")
 file.close()
 END
 is "$(cat "$mnt/replaced")" $'#\n2\n3' "what is appended after > stays when the replacing writer begins to write"
-is "$(grep -c -x 'appender [1-8] line [0-9]* end' "$mnt/appended")" 8000 "all of them whole"
-is "$(sort -u "$mnt/appended" | wc -l)" 8000 "and different"
+is "$(grep -c -x 'appender [1-8] line [0-9]* end' "$mnt/appended")" $((8 * lines)) "all of them whole"
+is "$(sort -u "$mnt/appended" | wc -l)" $((8 * lines)) "and different"
 in_order=0
 for n in 1 2 3 4 5 6 7 8; do
   grep "^appender $n " "$mnt/appended" | awk '{ print $4 }' | sort -c -n 2>/dev/null && in_order=$((in_order + 1))
@@ -74,12 +75,12 @@ done
 is "$in_order" 8 "each appender's in order"
 
 lost=0
-for ((i = 0; i < 500; i++)); do
+for ((i = $(scaled 500); i > 0; i--)); do
   : >"$mnt/truncated"
   echo "$i" >"$mnt/truncated"
   [ "$(cat "$mnt/truncated")" = "$i" ] || lost=$((lost + 1))
 done
-is "$lost" 0 ": > k; echo x > k leaves x, 500 times"
+is "$lost" 0 ": > k; echo x > k leaves x, each time"
 
 echo old >"$mnt/held"
 exec 7<"$mnt/held"
@@ -106,7 +107,7 @@ is "$wrong" 0 "of 8 who create a key or a directory exclusively one wins, 20 tim
 
 counter() { # NUMBER: moves its own file over the shared one
   local i
-  for ((i = 0; i < 100; i++)); do
+  for ((i = $(scaled 100); i > 0; i--)); do
     printf '%2000s\n' "$1" >"$mnt/tmp$1" && mv "$mnt/tmp$1" "$mnt/moved"
   done
 }

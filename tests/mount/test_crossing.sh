@@ -7,7 +7,7 @@ WATCHDOG_SECONDS=$((${WATCHDOG_SECONDS:-600} + ${CROSSING_SECONDS:-0}))
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 seconds=${CROSSING_SECONDS:-60}
-lines=${CROSSING_LINES:-3000}
+lines=$(scaled 3000)
 seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
 crossing=${QUORUMFS%/*}/tests/mount/crossing/crossing
 
@@ -35,8 +35,8 @@ echo old >"$mnt/stopped"
 bash -c 'exec >"$1" && echo half && kill -STOP $$' bash "$mnt/stopped" &
 stopped=$!
 
-crosses "a file opened beside unlink is whole" "$mnt/crossed" --seconds 5 --writer unlink --size 900
-crosses "no reader beside truncate sees more than the end of a page cleared" "$mnt/crossed" --seconds 5 --writer truncate
+crosses "a file opened beside unlink is whole" "$mnt/crossed" --seconds "$(scaled 5)" --writer unlink --size 900
+crosses "no reader beside truncate sees more than the end of a page cleared" "$mnt/crossed" --seconds "$(scaled 5)" --writer truncate
 
 # Lines of three at once, and four who follow them from the beginning.
 : >"$mnt/log"
@@ -76,7 +76,7 @@ wait "$stopped" 2>/dev/null
 unmount_store
 preload slowfuse.so QFS_SLOW_ONE_IN='${ONE_IN-16}' QFS_SLOW_US=4000 QFS_SLOW_ANSWER='${ANSWER-0}'
 ONE_IN=2 ANSWER=32 mount_store || exit 1
-crosses "who truncates again and again harms no reader, however late the daemon is" "$mnt/crossed" --seconds 6 \
+crosses "who truncates again and again harms no reader, however late the daemon is" "$mnt/crossed" --seconds "$(scaled 6)" \
   --writer replace-rdwr --reader sendfile,kept,map-kept --size 20
 unmount_store
 mount_store || exit 1

@@ -64,6 +64,7 @@ news >/dev/null
 stored_anew() { [ "$(dir_times)" != "$stored" ]; }
 within 60 stored_anew || not_ok "the times of a directory are stored"
 is "$(news)" "" "times of directories are no changes"
+! is_over_etcd || unmount_host witness
 
 # What is not acknowledged is not told.
 if has_nodes "what is refused while nodes are down"; then
@@ -154,41 +155,43 @@ for key in w1 w2 shared; do
   passes "$key: in the order of its versions" sort -c -n -u "$work/order"
 done
 
-# Memory is bounded: old lines go.
-all_read() { [ "$(grep -c 'put shared$' "$work/all")" -ge 200 ]; }
-within 60 all_read
-python3 - "$mnt" <<'END'
+if at_full_size "old lines go"; then
+  # Memory is bounded: old lines go.
+  all_read() { [ "$(grep -c 'put shared$' "$work/all")" -ge 200 ]; }
+  within 60 all_read
+  python3 - "$mnt" <<'END'
 import os, sys
 name = "n" * 200
 for i in range(6000):
     with open(f"{sys.argv[1]}/{name}{i % 50}", "wb") as f:
         f.write(b"x")
 END
-[ "$(stat -c %s "$events")" -gt 1100000 ] && ok "more was told than is kept" || not_ok "more was told than is kept"
-cat "$events" >"$work/cat"
-size=$(stat -c %s "$work/cat")
-[ "$size" -le 1048576 ] && [ "$size" -gt 1000000 ] && ok "the latest MiB is kept" || not_ok "the latest MiB is kept" "$size"
-is "$(head -1 "$work/cat" | cut -d ' ' -f 2)" put "whole lines go"
-fails_with 1 "No data" "what is gone cannot be read by its place" dd if="$events" of=/dev/null bs=1 skip=10 count=1 status=none
-told_or_lost() { awk '/ put nnnn/ { n++ } $2 == "lost" { n += $3 } END { print n + 0 }' "$work/all"; }
-all_told() { [ "$(told_or_lost)" -ge 6000 ]; }
-within 60 all_told
-is "$(told_or_lost)" 6000 "watch keeps up, or says how much it lost"
+  [ "$(stat -c %s "$events")" -gt 1100000 ] && ok "more was told than is kept" || not_ok "more was told than is kept"
+  cat "$events" >"$work/cat"
+  size=$(stat -c %s "$work/cat")
+  [ "$size" -le 1048576 ] && [ "$size" -gt 1000000 ] && ok "the latest MiB is kept" || not_ok "the latest MiB is kept" "$size"
+  is "$(head -1 "$work/cat" | cut -d ' ' -f 2)" put "whole lines go"
+  fails_with 1 "No data" "what is gone cannot be read by its place" dd if="$events" of=/dev/null bs=1 skip=10 count=1 status=none
+  told_or_lost() { awk '/ put nnnn/ { n++ } $2 == "lost" { n += $3 } END { print n + 0 }' "$work/all"; }
+  all_told() { [ "$(told_or_lost)" -ge 6000 ]; }
+  within 60 all_told
+  is "$(told_or_lost)" 6000 "watch keeps up, or says how much it lost"
 
-# A watcher that was stopped meanwhile is told what it missed.
-exec 8<"$events"
-cat <&8 >/dev/null
-python3 - "$mnt" <<'END'
+  # A watcher that was stopped meanwhile is told what it missed.
+  exec 8<"$events"
+  cat <&8 >/dev/null
+  python3 - "$mnt" <<'END'
 import sys
 name = "m" * 240
 for i in range(6000):
     with open(f"{sys.argv[1]}/{name}", "wb") as f:
         f.write(b"x")
 END
-cat <&8 >"$work/late"
-exec 8<&-
-lost=$(sed -n '1s/^0 lost \([0-9]*\)$/\1/p' "$work/late")
-is "$((lost + $(grep -c ' put mmm' "$work/late")))" 6000 "who fell behind is told how much"
+  cat <&8 >"$work/late"
+  exec 8<&-
+  lost=$(sed -n '1s/^0 lost \([0-9]*\)$/\1/p' "$work/late")
+  is "$((lost + $(grep -c ' put mmm' "$work/late")))" 6000 "who fell behind is told how much"
+fi
 
 # The end of the mount ends those who wait.
 unmount_store

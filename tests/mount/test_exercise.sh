@@ -23,7 +23,7 @@ run() { # NAME ARGUMENTS...
   local name=$1
   shift
   mkdir -p "$mnt/$name"
-  "$exercise" --operations 1000 "$@" "$mnt/$name" >"$work/$name" 2>&1
+  "$exercise" --operations "$(scaled 1000)" "$@" "$mnt/$name" >"$work/$name" 2>&1
 }
 
 # Files of a few chunks, of a few pages, and long ones; the last ones belong to an ordinary user.
@@ -34,7 +34,7 @@ mkdir "$mnt/user"
 if [ "$(id -u)" -eq 0 ]; then
   cp "$exercise" "$work/exercise"
   chown 65534:65534 "$mnt/user"
-  setpriv --reuid 65534 --regid 65534 --clear-groups "$work/exercise" --operations 1000 --seed $((seed + 3000)) \
+  setpriv --reuid 65534 --regid 65534 --clear-groups "$work/exercise" --operations "$(scaled 1000)" --seed $((seed + 3000)) \
     --seeds "$seeds" "$mnt/user" >"$work/user" 2>&1 &
 fi
 for job in $(jobs -p); do [ "$job" = "$watchdog" ] || [ "$job" = "$daemon" ] || wait "$job"; done

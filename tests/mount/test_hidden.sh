@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Goal: names of keys stay where directories close them off, and no output of ours carries what a terminal would obey.
 . "$(dirname "$0")/../lib/tap.sh"
-is_over_etcd || request_timeout_ms=30000
+request_timeout_ms=30000
 mount_store allow_other || exit 1
 chmod 755 "$work"
 
@@ -19,8 +19,14 @@ until [ -s "$work/watch" ]; do "$QUORUMFS" put "$mnt/closed/secret$esc" y >/dev/
 wait "$watch"
 kill "$tail"
 
-lose_quorum
-fails_with 1 "Host is down" "a put fails" "$QUORUMFS" put "$mnt/closed/secret$esc" z
+if is_over_etcd; then # without etcd the lookup of the directory would fail before the put
+  "$QUORUMFS" put -q -t 18446744073709551615 "$mnt/closed/secret$esc" last
+  why="Value too large"
+else
+  for node in 1 2 3; do set_state "$node" crash; done
+  why="Host is down"
+fi
+fails_with 1 "$why" "a put fails" "$QUORUMFS" put "$mnt/closed/secret$esc" z
 "$QUORUMFS" put "$mnt/closed/secret$esc" z 2>"$work/put"
 "$QUORUMFS" get "$mnt/closed/none$esc" 2>"$work/get"
 "$QUORUMFS" status "$mnt" >"$work/status" 2>&1
@@ -44,6 +50,6 @@ read_all() {
   done
 }
 others=$(read_all; as_other ls -R "$control" 2>/dev/null)
-has "$others" "CANNOT WRITE" "another user may read the status"
+has "$others" "since the mount" "another user may read the status"
 if [[ $others == *secret* ]]; then not_ok "but no name in a closed directory" "$others"; else ok "but no name in a closed directory"; fi
 finish

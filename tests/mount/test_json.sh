@@ -31,7 +31,7 @@ for bytes in '\0' 'a\0b' '\377' 'a\303' '\355\240\200'; do
   is "$(json '"value" not in o and __import__("base64").b64decode(o["value_base64"])' "$("$QUORUMFS" get --json "$mnt/bytes")")" \
     "$(python3 -c 'import sys; print(open(sys.argv[1], "rb").read())' "$mnt/bytes")" "what is no text, $bytes, is base64"
 done
-head -c 5000000 /dev/urandom >"$mnt/large"
+random_bytes 5000000 >"$mnt/large"
 "$QUORUMFS" get --json "$mnt/large" >"$work/large.json"
 is "$(python3 -c 'import base64, json, sys
 print(base64.b64decode(json.load(open(sys.argv[1]))["value_base64"]) == open(sys.argv[2], "rb").read())' "$work/large.json" "$mnt/large")" \
@@ -56,7 +56,7 @@ END
 )" "file
 EAGAIN" "a file that lost its name to another one has no timestamp to tell"
 for size in 3000 100000; do
-  is "$(python3 "$top/tests/mount/one_version.py" "$QUORUMFS" "$mnt/hot" 5 "$size" 2> >(sed 's/^/# /' >&2))" "" \
+  is "$(python3 "$top/tests/mount/one_version.py" "$QUORUMFS" "$mnt/hot" "$(scaled 5)" "$size" 2> >(sed 's/^/# /' >&2))" "" \
     "beside writers of all kinds value and timestamp belong together, $size bytes"
 done
 

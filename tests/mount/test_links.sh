@@ -35,7 +35,7 @@ is "$(names_of "$mnt/n" "$mnt/n/s/c")" "a b s/c" "find after a remount"
 echo other >"$mnt/n/o"
 ln -f "$mnt/n/o" "$mnt/n/b"
 is "$(cat "$mnt/n/b") $(stat -c %h "$mnt/n/a" "$mnt/n/b" | xargs)" "other 2 2" "ln -f replaces one name"
-mkdir "$mnt/t" && for i in 1 2 3; do head -c 100000 /dev/urandom >"$mnt/t/f$i" && ln "$mnt/t/f$i" "$mnt/t/g$i"; done
+mkdir "$mnt/t" && for i in 1 2 3; do random_bytes 100000 >"$mnt/t/f$i" && ln "$mnt/t/f$i" "$mnt/t/g$i"; done
 ln -s f1 "$mnt/t/l1" && ln -P "$mnt/t/l1" "$mnt/t/l2"
 shape() { (cd "$1" && find . -type f -printf '%n %p\n' -o -type l -printf '%n %p %l\n' | sort && cat f? | cksum && for i in 1 2 3; do [ "f$i" -ef "g$i" ] && echo same; done); }
 before=$(shape "$mnt/t")
@@ -116,7 +116,7 @@ print(*wrong, *[v for v in values.values() if len(v) > 1])
 END
 }
 wrong=
-for round in 1 2 3 4 5 6 7 8; do
+for round in $(seq "$(scaled 8)"); do
   (
     cd "$mnt/k" || exit 1
     for ((i = 0; i < 400; i++)); do
@@ -139,7 +139,7 @@ for round in 1 2 3 4 5 6 7 8; do
 done
 is "$wrong" "" "killed in the middle of linking, names and counts agree"
 rm -rf "$mnt/k"
-is "$(python3 "$top/tests/mount/beside.py" names "$mnt/n" 8000 2>&1)" "" "a file that has lost one of two names is given another, beside others that look at it"
+is "$(python3 "$top/tests/mount/beside.py" names "$mnt/n" "$(scaled 8000)" 2>&1)" "" "a file that has lost one of two names is given another, beside others that look at it"
 passes "everything is removed" rm -rf "$mnt/n" "$mnt/t" "$mnt/t.rsync" "$mnt/t.more" "$mnt/g" "$mnt/g2" "$mnt/beside"
 has_nodes "records of files without names" || finish
 within 60 no_records "dir = '/link'"

@@ -5,9 +5,12 @@
 request_timeout_ms=30000
 mount_store || exit 1
 dir=$mnt/d
-files=3000
+files=$(scaled 3000)
 
 asked() { awk '/^quorumfs_fuse_requests_total.*"(lookup|getattr|getxattr)"/ { n += $2 } END { print n }' "$mnt/.quorumfs/metrics"; }
+few() { # NAME
+  if is_over_etcd; then skip "$1" "the kernel keeps no names of a shared store"; else passes "$1" test "$requests" -lt 60; fi
+}
 shown() { (cd "$dir" && ls -ln --time-style=full-iso | sed 1d); }
 
 mkdir "$dir"
@@ -17,7 +20,7 @@ shown >"$work/first"
 before=$(asked)
 shown >"$work/second"
 requests=$(($(asked) - before))
-passes "listed again, $files files cost a handful of requests ($requests)" test "$requests" -lt 60
+few "listed again, $files files cost a handful of requests ($requests)"
 is "$(cat "$work/second")" "$(cat "$work/first")" "and the list is the same"
 has "$(grep ' f1$' "$work/second")" "+ " "with the mark of an access list"
 
@@ -26,10 +29,10 @@ getattrs() { awk '/^quorumfs_fuse_requests_total.*"getattr"/ { print $2 }' "$mnt
 before=$(getattrs)
 echo 0 >"$mnt/rewritten" && echo 0 >"$mnt/rewritten"
 for writer in 1 2 3; do
-  (test -s "$mnt/rewritten" && for ((i = 0; i < 100; i++)); do echo "$writer" >"$mnt/rewritten"; done)
+  (test -s "$mnt/rewritten" && for ((i = $(scaled 100); i > 0; i--)); do echo "$writer" >"$mnt/rewritten"; done)
 done
 requests=$(($(getattrs) - before))
-passes "300 puts of three processes ask for attributes a few times ($requests)" test "$requests" -lt 60
+few "300 puts of three processes ask for attributes a few times ($requests)"
 
 # Whatever changes is told; then it is compared with what the kernel learns when it knew nothing.
 cd "$dir" || exit 1
@@ -74,6 +77,7 @@ is "$(diff "$work/known" "$work/fresh")" "" "the list is the one that a kernel w
 
 # Behind the first 512 names the next ones are read ahead, here from 1024 on: what others change then, of files that the
 # kernel does not know, is listed as it is.
+at_full_size "names that are read ahead" || finish
 mkdir "$mnt/ahead"
 (cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)
 sync -f "$mnt"

@@ -62,7 +62,7 @@ result=$(cat "$work/result")
 is "$status" 0 "4 writers and 4 readers of one key, $seconds s: $result"
 [ "$status" -eq 0 ] || diag "$(head -20 "$work/wrong")"
 read -r writes _ reads _ <<<"$result"
-passes "they got on" test "$writes" -gt 100 -a "$reads" -gt 100
+passes "they got on" test "$writes" -gt "$(scaled 100)" -a "$reads" -gt "$(scaled 100)"
 counted
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
   ok "the quiet key is still one request a get"

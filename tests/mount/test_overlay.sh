@@ -42,7 +42,7 @@ same() { # WHAT
 (
   cd "$low" || exit 1
   mkdir -p etc/ssl var/lib/many usr/bin home/deep/er
-  for ((i = 0; i < 200; i++)); do echo "$i" >"var/lib/many/f$i"; done
+  for ((i = $(scaled 200); i > 0; i--)); do echo "$i" >"var/lib/many/f$i"; done
   for name in etc/conf etc/ssl/key usr/bin/tool usr/bin/other home/deep/er/file home/deep/note home/old; do echo "lower $name" >"$name"; done
   seq 100000 >var/lib/large
   ln -s ../etc/conf usr/link
@@ -126,5 +126,6 @@ for options in redirect_dir=off redirect_dir=on,metacopy=on; do
   same "the store is mounted again"
   step clear_all "most of it is removed"
   umount "$merged"
+  at_full_size "with other options" || break
 done
 finish

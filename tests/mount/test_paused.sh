@@ -28,7 +28,7 @@ writer=$!
 rounds() { wc -l <"$work/done"; }
 went_on() { [ "$(rounds)" -ge $((before + 20)) ]; }
 is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
-for round in 1 2 3 4; do
+for round in $(seq "$(scaled 4)"); do
   before=$(rounds)
   passes "$round: traffic" within 60 went_on
   kill -STOP "$daemon"

@@ -12,13 +12,15 @@ put_all() {
     head -c 3000000 /dev/zero | "$QUORUMFS" put "$mnt/put/long" -
 }
 write_all() {
-  cd "$mnt/shell" && mkdir -p a/b && echo x >new && echo x >a/b/deep && echo x >if && head -c 3000000 /dev/zero >long
+  cd "$mnt/shell" && mkdir -p a/b && echo x >new && echo x >a/b/deep && echo x >if && random_bytes 3000000 >long
 }
 
+masks=077
+! at_full_size "other umasks" || masks="022 077 000"
 same() { # NAME COMMAND...: the command prepares the directory $1
   local name=$1 mask dir
   shift
-  for mask in 022 077 000; do
+  for mask in $masks; do
     for dir in put shell; do
       rm -rf "${mnt:?}/$dir"
       mkdir "$mnt/$dir"
@@ -92,6 +94,6 @@ below" "and what is below it, too"
 else
   skip "filesystems inside the store" "needs the right to mount a tmpfs"
 fi
-is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" 2000 "$QUORUMFS" 2>&1)" "" "calls by path beside put: none fails"
-is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" 2000 2>&1)" "" "and beside rename"
+is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" "calls by path beside put: none fails"
+is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" "and beside rename"
 finish

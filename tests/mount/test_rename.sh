@@ -19,7 +19,7 @@ tree_of() { (cd "$1" && find . -printf '%p %y %m %T@ %l\n' | sort && find . -typ
 # A tree of every kind.
 mkdir -p "$mnt/a/sub/deep" "$mnt/a/empty"
 for i in 1 2 3 4 5 6 7 8; do echo "value $i" >"$mnt/a/sub/f$i"; done
-head -c 300000 /dev/urandom >"$mnt/a/sub/deep/big"
+random_bytes 300000 >"$mnt/a/sub/deep/big"
 ln -s ../target "$mnt/a/link"
 mkfifo "$mnt/a/pipe"
 chmod 640 "$mnt/a/sub/f3"
@@ -123,7 +123,7 @@ passes "under one name" not test -e "$mnt/busy$(((moves + 1) % 2))"
 # Writes through open files, while the directory moves as often as it can: none may come too late with the old name.
 mkdir "$mnt/swing0" && for i in 1 2 3 4; do echo "$i" >"$mnt/swing0/f$i"; done
 swing() {
-  timeout 120 python3 - "$mnt/swing" <<'END'
+  timeout 120 python3 - "$mnt/swing" "$((2 * $(scaled 200)))" <<'END'
 import collections, errno, os, sys, threading
 dirs = [sys.argv[1] + "0", sys.argv[1] + "1"]
 over, errors = False, collections.Counter()
@@ -138,15 +138,15 @@ def write(fd):
 threads = [threading.Thread(target=write, args=(os.open("%s/f%d" % (dirs[0], i), os.O_WRONLY),)) for i in range(1, 5)]
 for thread in threads:
     thread.start()
-for move in range(400):
+for move in range(int(sys.argv[2])):
     os.rename(dirs[move % 2], dirs[(move + 1) % 2])
 over = True
 for thread in threads:
     thread.join()
-print(400, *errors.items())
+print("moved", *errors.items())
 END
 }
-is "$(swing 2>&1)" 400 "writes to open files in a directory that is renamed again and again never fail"
+is "$(swing 2>&1)" moved "writes to open files in a directory that is renamed again and again never fail"
 is "$(cat "$mnt"/swing0/f? | fold -w 10 | sort -u)" yyyyyyyyyy "and arrive"
 
 # kill -9, while it is renamed to and fro.
@@ -169,7 +169,7 @@ END
 }
 moved_some() { [ -s "$work/moves" ]; }
 lost=0 both=0
-for round in 1 2 3 4 5 6 7 8; do
+for round in $(seq "$(scaled 8)"); do
   rm -f "$work/moves"
   swap_names &
   mover=$!
@@ -223,7 +223,7 @@ END
 is "$(move_into_each_other 2>&1 | sort -u)" "Invalid argument, moved, 2" "of two directories that are moved into each other, one is refused"
 
 mkdir "$mnt/nested"
-is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" 8 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
+is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" "$(scaled 8)" 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
 nested=$(find "$mnt/nested" | sort)
 unmount_store
 mount_store timeout=30000 || exit 1

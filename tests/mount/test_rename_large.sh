@@ -6,7 +6,7 @@ names=${NAMES:-10000}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=20000
 mount_store || exit 1
-python3 - "$mnt" "$names" <<'END'
+python3 - "$mnt" "$names" "$(scaled 101)" <<'END'
 import os, statistics, sys, time
 os.chdir(sys.argv[1])
 sizes = {"small": 10, "large": int(sys.argv[2])}
@@ -15,7 +15,7 @@ for name, count in sizes.items():
     for i in range(count):
         os.mknod(f"{name}/{i}")
 times = {name: [] for name in sizes}
-for _ in range(101):
+for _ in range(int(sys.argv[3])):
     for name in sizes:
         begin = time.perf_counter()
         os.rename(name, "moved")
@@ -27,7 +27,7 @@ END
 is "$?" 0 "both are renamed by rename(2)"
 
 has_renamed() { [ "$(status_number renames)" -gt "$1" ]; }
-for round in 1 2 3 4 5; do
+for round in $(seq "$(scaled 5)"); do
   enough=$(($(status_number renames) + RANDOM % 200))
   (cd "$mnt" && exec perl -e '1 while rename("large", "small/large") || rename("small/large", "large")') 9>&- &
   mover=$!

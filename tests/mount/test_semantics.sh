@@ -12,6 +12,7 @@ libc = ctypes.CDLL(None, use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long]
 top, quorumfs = sys.argv[1], sys.argv[2]
 ONE_PUT_MAX = 1044480
+SMALLER = int(os.environ.get("SMALLER", 1))
 WHOLE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 
 
@@ -191,19 +192,20 @@ def linux_has_direct_maps():
 
 def pinned_once(flags=os.O_TRUNC):
     """Who opens beside a `>` under way, or beside one that appends, reads the old value whole. None: this machine paused in between."""
-    old, new = b"o" * 3000000, b"n" * 1000000
+    size = 1000000 // SMALLER
+    old, new = b"o" * 3 * size, b"n" * size
     write("pin", old)
     writer = os.open("pin", os.O_WRONLY | flags)
     began = time.monotonic()
     reader = os.open("pin", os.O_RDONLY)
-    got = os.read(reader, 1000000)
+    got = os.read(reader, size)
     if flags == os.O_TRUNC:
         os.write(writer, new)
     else:
         write("pin", new)
     others = read("pin")
     while True:
-        piece = os.read(reader, 1000000)
+        piece = os.read(reader, size)
         if not piece:
             break
         got += piece
@@ -275,13 +277,13 @@ def readers():
 
 def replaced_before_the_first_read():
     late = 0
-    for _ in range(300):
+    for _ in range(300 // SMALLER):
         write("late", b"a" * 100)
         reader = os.open("late", os.O_RDONLY)
         write("late", b"b" * 300000)
         late += os.pread(reader, 300000, 0) != b"b" * 300000
         os.close(reader)
-    point(late == 0, "who reads for the first time after `>` returned sees that, 300 times", late)
+    point(late == 0, "who reads for the first time after `>` returned sees that, each time", late)
 
 
 STOPS_HALFWAY = """

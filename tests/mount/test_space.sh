@@ -105,7 +105,7 @@ os.chdir(sys.argv[1])
 for flags, name in ((os.O_RDWR, "both"), (os.O_WRONLY, "writing")):
     for seed in range(6):
         room = (2000, 100000, 600000)[seed % 3]
-        wrong = exercise("random", flags, seed, 150, room)
+        wrong = exercise("random", flags, seed, 150 // int(os.environ.get("SMALLER", 1)), room)
         point(wrong == "", "bytes, size and holes of a file opened for %s, seed %d %s" % (name, seed, wrong))
 
 fd = os.open("f", os.O_RDWR | os.O_CREAT, 0o644)
@@ -150,7 +150,8 @@ point(error_of(os.lseek, os.open(".quorumfs/status", os.O_RDONLY), 0, os.SEEK_DA
 sparse = os.open("sparse", os.O_RDWR | os.O_CREAT, 0o644)
 os.ftruncate(sparse, 1 << 40)
 os.pwrite(sparse, b"data", 1 << 39)
-point(os.lseek(sparse, 0, os.SEEK_DATA) == 1 << 39 and os.lseek(sparse, 1 << 39, os.SEEK_HOLE) == (1 << 39) + 4096,
+unit = 65536 if os.environ.get("OVER_ETCD") else 4096
+point(os.lseek(sparse, 0, os.SEEK_DATA) == 1 << 39 and os.lseek(sparse, 1 << 39, os.SEEK_HOLE) == (1 << 39) + unit,
       "four bytes are found in a terabyte of nothing")
 fallocate(sparse, KEEP | PUNCH, 0, 1 << 40)
 point(error_of(os.lseek, sparse, 0, os.SEEK_DATA) == "ENXIO" and os.fstat(sparse).st_size == 1 << 40,
@@ -169,7 +170,7 @@ done < <(limited 200 python3 "$work/space.py" "$mnt" 2>&1 || echo "not ok - the 
 rm -f "$mnt"/*
 "$QUORUMFS" gc "$mnt" >/dev/null
 is_over_etcd || within 60 eval '[ "$(chunk_bytes)" = 0 ]'
-head -c 8000000 /dev/urandom >"$mnt/big"
+random_bytes 8000000 >"$mnt/big"
 nearly_all_bytes() { [ "$(chunk_bytes)" -ge 7900000 ]; }
 if has_nodes "bytes in a replica"; then
   if within 60 nearly_all_bytes; then ok "bytes take space, but for a tail"; else not_ok "bytes take space, but for a tail" "$(chunk_bytes)"; fi

@@ -20,13 +20,13 @@ printf x >small && truncate -s 5000 small
 is "$(blocks small)" 1 "a small value with a hole at its end"
 fallocate -l 50000000 reserved
 is "$(blocks reserved)" 0 "room is not reserved, and not counted"
-head -c 10000000 /dev/urandom >punched
+random_bytes 10000000 >punched
 is "$(blocks punched)" 19532 "a file without holes takes its size"
 fallocate -p -o 1310720 -l 6553600 punched
 is "$(blocks punched)" $(((10000000 - 6553600 + 511) / 512)) "a hole that was punched takes nothing"
 fallocate -p -o 0 -l 9000000 punched
 is "$(blocks punched)" $(((10000000 - 9000000 / 65536 * 65536 + 511) / 512)) "nor do two that overlap, but for the rest of a piece"
-head -c 10000000 /dev/urandom >zeroed && fallocate -z -o 0 -l 6553600 zeroed
+random_bytes 10000000 >zeroed && fallocate -z -o 0 -l 6553600 zeroed
 is "$(blocks zeroed)" $(((10000000 - 6553600 + 511) / 512)) "nor does a range of zeros"
 truncate -s 10000000 filled && printf x | dd of=filled bs=1 seek=5000000 conv=notrunc status=none
 for _ in 1 2 3; do head -c 10000000 /dev/urandom | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none; done

@@ -115,7 +115,7 @@ is "$(rdwr "$mnt/rw" 0)" "True True" "opened for both it counts when it reads"
 is "$(rdwr "$mnt/rw" "$(python3 -c 'import os; print(os.O_NOATIME)')")" "True False" "O_NOATIME leaves it alone"
 # Explicit times are never overtaken by a read before them.
 lost=$(
-  for i in $(seq 100); do
+  for i in $(seq "$(scaled 100)"); do
     echo "$i" >"$mnt/race"
     cat "$mnt/race" >/dev/null
     touch -a -d @1000 "$mnt/race"

@@ -10,7 +10,7 @@ mkdir "$work/tree" && cd "$work/tree" || exit 1
 mkdir -p src/deep/er doc
 for i in $(seq 40); do seq "$i" $((i * 50)) >"src/file$i.c"; done
 echo '#!/bin/sh' >src/deep/er/run && chmod 755 src/deep/er/run
-head -c 300000 /dev/urandom >doc/blob
+random_bytes 300000 >doc/blob
 printf 'x' >'doc/with space'
 cd /
 tar -C "$work/tree" -cf "$work/tree.tar" .
@@ -77,11 +77,12 @@ kill "$follower"
 wait "$follower" 2>/dev/null
 
 mkdir "$mnt/many"
-for i in $(seq 3000); do echo "$i" >"$mnt/many/k$i"; done
-is "$(find "$mnt/many" -type f | wc -l)" 3000 "a directory of 3,000 keys is listed whole"
-is "$(find "$mnt/many" -type f | sort -u | wc -l)" 3000 "without repeats"
+keys=$(scaled 3000)
+for i in $(seq "$keys"); do echo "$i" >"$mnt/many/k$i"; done
+is "$(find "$mnt/many" -type f | wc -l)" "$keys" "a directory of $keys keys is listed whole"
+is "$(find "$mnt/many" -type f | sort -u | wc -l)" "$keys" "without repeats"
 is "$(ls -l "$mnt/many" | awk 'NR > 1 { sum += $5 } END { print sum }')" \
-  "$(seq 3000 | wc -c)" "ls -l has the right sizes"
+  "$(seq "$keys" | wc -c)" "ls -l has the right sizes"
 passes "rm -rf" rm -rf "$mnt/many"
 passes "misses nothing" test ! -e "$mnt/many"
 finish

@@ -12,7 +12,7 @@ chmod 755 "$work"
 mkdir "$work/home" "$work/dev" "$work/bin"
 chown 65534:65534 "$work/home"
 # The program may lie where an ordinary user cannot go.
-cp "$QUORUMFS" "$work/bin/quorumfs"
+cp "$QUORUMFS" "$QUORUMFS-etcd.so" "$work/bin"
 chmod 755 "$work/bin" "$work/bin/quorumfs"
 QUORUMFS=$work/bin/quorumfs
 as_user=(setpriv --reuid 65534 --regid 65534 --clear-groups env "HOME=$work/home" XDG_DATA_HOME=)
