@@ -47,7 +47,8 @@ static char *find_cause(const QfsSharedStatus *shared, QfsStatus status) {
 
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
   const char *meaning = qfs_failure_explain_shared(qfs_status_to_errno(status));
-  if (!qfs_engine_is_shared(engine) || meaning == NULL)
+  const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
+  if (!qfs_engine_is_shared(engine) || meaning == NULL || is_other_limit)
     return g_strdup(qfs_status_name(status));
   if (status == QFS_TOO_BIG || status == QFS_OVERFLOW)
     return g_strdup(meaning);

@@ -65,7 +65,7 @@ has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }
 # scaled COUNT: so many rounds or files; a part of them with SMALLER=DIVISOR, as in the suite `etcd`.
 scaled() { echo $((($1 + ${SMALLER:-1} - 1) / ${SMALLER:-1})); }
 # at_full_size NAME: guards points that mean nothing with less.
-at_full_size() { [ -z "${SMALLER-}" ] || ! skip "$1" "takes thousands of writes: run it without SMALLER"; }
+at_full_size() { [ -z "${SMALLER-}" ] || ! skip "$1" "takes thousands of requests: run it without SMALLER"; }
 
 # is GOT EXPECTED NAME
 is() {

@@ -138,6 +138,7 @@ fails_with 2 "--count" "a wrong count" "$QUORUMFS" watch --count 0 "$mnt"
 fails_with 1 "not in a mounted" "watch outside a mount" "$QUORUMFS" watch /tmp
 
 # Parallel writers: each key's changes in the order of its versions, each acknowledged write once.
+! is_over_etcd || : >"$mnt/shared" # there >> makes a file by a change of its own
 news >/dev/null
 before=$(stat -c %s "$events")
 for w in 1 2 3 4; do

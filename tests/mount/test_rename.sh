@@ -150,8 +150,9 @@ is "$(swing 2>&1)" moved "writes to open files in a directory that is renamed ag
 is "$(cat "$mnt"/swing0/f? | fold -w 10 | sort -u)" yyyyyyyyyy "and arrive"
 
 # kill -9, while it is renamed to and fro.
+files=$(scaled 150)
 mkdir -p "$mnt/k0/s"
-for ((i = 0; i < 150; i++)); do echo "$i" >"$mnt/k0/s/f$i"; done
+for ((i = 0; i < files; i++)); do echo "$i" >"$mnt/k0/s/f$i"; done
 swap_names() {
   python3 - "$mnt/k" "$work/moves" <<'END'
 import itertools, os, sys
@@ -182,7 +183,7 @@ for round in $(seq "$(scaled 8)"); do
   [ -d "$mnt/k0" ] && [ -d "$mnt/k1" ] && both=$((both + 1))
   at=$mnt/k0
   [ -d "$at" ] || at=$mnt/k1
-  [ "$(cat "$at"/s/* 2>/dev/null | sort -n | cksum)" = "$(seq 0 149 | cksum)" ] || lost=$((lost + 1))
+  [ "$(cat "$at"/s/* 2>/dev/null | sort -n | cksum)" = "$(seq 0 $((files - 1)) | cksum)" ] || lost=$((lost + 1))
 done
 is "$lost $both" "0 0" "killed while it is renamed, a tree is whole under one of the names"
 is "$(find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' | sort | uniq -d)" "" \

@@ -418,8 +418,11 @@ def beside_writers():
     before = read("over")
     write("/proc/self/fd/%d" % path, b"3" * 3000, os.O_WRONLY | os.O_TRUNC)
     os.close(path)
-    point(before == b"2" * 3000 and read("over") == b"3" * 3000,
-          "`>` into a file that is renamed over on the way to its open is read by all", (before[:1], read("over")[:1]))
+    if os.environ.get("OVER_ETCD"):
+        point(before == read("over") == b"2" * 3000, "`>` into a file that was renamed over leaves its successor alone, as on ext4")
+    else:
+        point(before == b"2" * 3000 and read("over") == b"3" * 3000,
+              "`>` into a file that is renamed over on the way to its open is read by all", (before[:1], read("over")[:1]))
     old, new = b"o" * 300000, b"n" * 200000
     write("put", old)
     reader, writer = os.open("put", os.O_RDONLY), os.open("put", os.O_WRONLY | os.O_APPEND)

@@ -29,7 +29,7 @@ is "$(blocks punched)" $(((10000000 - 9000000 / 65536 * 65536 + 511) / 512)) "no
 random_bytes 10000000 >zeroed && fallocate -z -o 0 -l 6553600 zeroed
 is "$(blocks zeroed)" $(((10000000 - 6553600 + 511) / 512)) "nor does a range of zeros"
 truncate -s 10000000 filled && printf x | dd of=filled bs=1 seek=5000000 conv=notrunc status=none
-for _ in 1 2 3; do head -c 10000000 /dev/urandom | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none; done
+for _ in $(seq "$(scaled 3)"); do head -c 10000000 /dev/urandom | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none; done
 is "$(blocks filled)" 19532 "a hole that was written over takes what was written, however often"
 truncate -s 20000000 filled && truncate -s 6553600 filled
 is "$(blocks filled)" 12800 "cut behind its hole it is full again"
@@ -53,21 +53,23 @@ back_again() { # NAME
   is "$wrong" "" "$1 loses no byte"
   passes "and leaves the holes out" test "$(stat -c %b "$out"/{grown,beyond,reserved} | sort -n | tail -1)" -lt 1000
 }
-cp -- * "$out"
-back_again cp
-rm "$out"/* && tar -Scf "$work/files.tar" -- * && tar -C "$out" -xf "$work/files.tar"
-back_again "tar -S"
-passes "whose archive is small" test "$(stat -c %s "$work/files.tar")" -lt 60000000
-if command -v rsync >/dev/null; then
-  rm "$out"/* && rsync -S -- * "$out/"
-  back_again "rsync -S"
-else
-  skip "rsync -S loses no byte" "it is not installed"
+if at_full_size "cp, tar and rsync"; then
+  cp -- * "$out"
+  back_again cp
+  rm "$out"/* && tar -Scf "$work/files.tar" -- * && tar -C "$out" -xf "$work/files.tar"
+  back_again "tar -S"
+  passes "whose archive is small" test "$(stat -c %s "$work/files.tar")" -lt 60000000
+  if command -v rsync >/dev/null; then
+    rm "$out"/* && rsync -S -- * "$out/"
+    back_again "rsync -S"
+  else
+    skip "rsync -S loses no byte" "it is not installed"
+  fi
+  mkdir "$mnt/back" && tar -C "$mnt/back" -xf "$work/files.tar"
+  is "$(cd "$mnt/back" && stat -c '%n %s' -- *; cksum "$mnt/back/scattered" | cut -d ' ' -f 1,2)" \
+    "$(stat -c '%n %s' -- *; cksum scattered | cut -d ' ' -f 1,2)" "and unpacked into the mount"
+  passes "where its holes take nothing" test "$(blocks "$mnt/back/grown")" -le 128
 fi
-mkdir "$mnt/back" && tar -C "$mnt/back" -xf "$work/files.tar"
-is "$(cd "$mnt/back" && stat -c '%n %s' -- *; cksum "$mnt/back/scattered" | cut -d ' ' -f 1,2)" \
-  "$(stat -c '%n %s' -- *; cksum scattered | cut -d ' ' -f 1,2)" "and unpacked into the mount"
-passes "where its holes take nothing" test "$(blocks "$mnt/back/grown")" -le 128
 
 before=$(stat -c '%n %b' -- *)
 cd "$work" && unmount_store && mount_store && cd "$mnt/files" || exit 1
