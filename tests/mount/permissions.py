@@ -256,6 +256,6 @@ for case in range(CASES):
     if case % 4 == 0:
         compare_watching(case)
 print(OUTCOMES, file=sys.stderr)
-if len(OUTCOMES) < 7:
+if CASES >= 150 and len(OUTCOMES) < 7:  # fewer lots may miss a sort
     print(f"not all sorts of outcomes: {OUTCOMES}")
 race()
