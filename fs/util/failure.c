@@ -10,7 +10,7 @@ G_STATIC_ASSERT(QFS_ETCD_VALUE_MAX == 8 << 20);
 const char *qfs_failure_explain_shared(int error) {
   switch (error) {
   case EHOSTDOWN:
-    return "etcd or the object store does not answer; nothing was changed";
+    return "etcd does not answer; nothing was changed";
   case ETIMEDOUT:
     return "the outcome is unknown: it may or may not have been applied";
   case EIO:

@@ -59,6 +59,8 @@ mount_host hasty timeout=2000,compact=0 || exit 1
 kill_s3
 fails_with 1 "object store" "a long value needs the object store" \
   "$QUORUMFS" put "$work/hasty/long" - <"$work/long"
+fails_with 1 "Input/output error" "write(2) fails with EIO then" \
+  dd if="$work/long" of="$work/hasty/long" bs=1M status=none
 comes_to 2 "the object store fails" "$work/hasty"
 start_s3
 passes "which returns" within 60 cp "$work/long" "$work/hasty/long"

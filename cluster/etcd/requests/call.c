@@ -56,11 +56,13 @@ static void time_out(EtcdCall *call) {
     if (commit->events != NULL)
       etcd_tell_listener(&call->host->audience, commit->events, NULL);
   }
+  const QfsStatus refusal = call->awaits_bucket ? QFS_IO : QFS_NO_QUORUM;
   const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
-  etcd_call_answer(call, may_happen && !BROKEN(etcd_timeout_refuses) ? QFS_UNKNOWN : QFS_NO_QUORUM);
+  etcd_call_answer(call, may_happen && !BROKEN(etcd_timeout_refuses) ? QFS_UNKNOWN : refusal);
 }
 
 void etcd_call_step(EtcdCall *call) {
+  call->awaits_bucket = FALSE;
   if (call->host->mirror.applied != 0)
     call->kind->step(call);
   if (call->request != NULL && call->host->stepped_us >= call->deadline_us)

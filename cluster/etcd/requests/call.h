@@ -61,8 +61,9 @@ struct EtcdCall {
   EtcdCommit *commit;  /* NULL: none is under way. The call ends when both are NULL */
   gint64 since_us;     /* the answer shows all that was acknowledged by then */
   gint64 deadline_us;
-  char *line; /* the key for which it stands in line; NULL: none */
-  GList link; /* in host->calls */
+  gboolean awaits_bucket; /* as of this step; then the deadline means QFS_IO */
+  char *line;             /* the key for which it stands in line; NULL: none */
+  GList link;             /* in host->calls */
 };
 
 extern const EtcdCallKind etcd_call_get;                    /* get.c */

@@ -142,8 +142,11 @@ static gboolean store(Change *change) {
     forget_decision(change);
     return TRUE;
   }
-  if ((change->upload != NULL && !etcd_upload_step(change->upload, &status)) ||
-      (change->adopted != NULL && !etcd_download_verify(change->adopted)))
+  if (change->upload != NULL && !etcd_upload_step(change->upload, &status)) {
+    call->awaits_bucket = etcd_upload_awaits_bucket(change->upload);
+    return FALSE;
+  }
+  if (change->adopted != NULL && !etcd_download_verify(change->adopted))
     return FALSE;
   if (status == QFS_STALE || (change->adopted != NULL && change->adopted->status != QFS_OK))
     return decide_anew(change);

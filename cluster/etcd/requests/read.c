@@ -50,8 +50,10 @@ static void step_read(EtcdCall *call) {
   const guint64 length = MIN(request->length, record->attr.size - offset);
   const guint64 first = offset / QFS_CHUNK_SIZE, end = MIN(offset + length, record->tail_offset);
   const guint n = offset < end ? (guint)((end - 1) / QFS_CHUNK_SIZE - first + 1) : 0;
-  if (n > 0 && !download_chunks(read, first, n))
+  if (n > 0 && !download_chunks(read, first, n)) {
+    call->awaits_bucket = etcd_download_awaits_bucket(read->download);
     return;
+  }
   const QfsStatus status = n > 0 ? read->download->status : QFS_OK;
   if (status == QFS_OK)
     request->data = join(read, offset, length, n);

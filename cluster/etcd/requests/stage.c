@@ -84,8 +84,10 @@ static void store(Stage *stage) {
     begin(stage, base);
   QfsStatus status;
   const gboolean is_checked = stage->check == NULL || etcd_download_verify(stage->check);
-  if (!etcd_upload_step(stage->upload, &status))
+  if (!etcd_upload_step(stage->upload, &status)) {
+    call->awaits_bucket = etcd_upload_awaits_bucket(stage->upload);
     return;
+  }
   if (status == QFS_STALE || (stage->check != NULL && stage->check->status != QFS_OK))
     refuse_collected(call);
   else if (status != QFS_OK)

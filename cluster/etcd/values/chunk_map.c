@@ -98,7 +98,7 @@ EtcdKey etcd_piece_region_key(const char *name) {
 }
 
 gboolean etcd_piece_is_in_bucket(const char *name) {
-  return etcd_key_object("", name).unique % 2 == 1;
+  return etcd_is_in_bucket(etcd_key_object("", name));
 }
 
 guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId piece, GBytes *data) {

@@ -27,6 +27,9 @@ typedef struct {
   EtcdPlace place[ETCD_REGION_CHUNKS];
 } EtcdRegion;
 
+static inline gboolean etcd_is_in_bucket(QfsObjectId piece) {
+  return piece.unique % 2 == 1;
+}
 /* Does `b` begin where `a` ends? */
 gboolean etcd_place_is_next(const EtcdPlace *a, const EtcdPlace *b);
 

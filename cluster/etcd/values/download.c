@@ -263,3 +263,9 @@ gboolean etcd_download_chunks(EtcdDownload *download) {
     fail(download, "piece", download->missing, "missing");
   return TRUE;
 }
+
+gboolean etcd_download_awaits_bucket(const EtcdDownload *download) {
+  const Read *read = (const Read *)download->reads->data;
+  return download->reads->len > 0 &&
+         etcd_is_in_bucket(etcd_download_place(download, read->first)->piece);
+}

@@ -48,6 +48,7 @@ guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean
 void etcd_download_want(EtcdDownload *download, guint64 index);
 /* Step: reads them. */
 gboolean etcd_download_chunks(EtcdDownload *download);
+gboolean etcd_download_awaits_bucket(const EtcdDownload *download);
 GBytes *etcd_download_chunk(const EtcdDownload *download, guint64 index); /* NULL: a hole */
 
 /* Step: QFS_STALE unless the version is the newest one of an object that still exists. */

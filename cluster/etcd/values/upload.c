@@ -183,6 +183,11 @@ gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
   return are_stored || *out != QFS_OK;
 }
 
+gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload) {
+  return upload->phase == STORING ? etcd_has_bucket(upload->io)
+                                  : etcd_download_awaits_bucket(upload->base);
+}
+
 /* ---- the commit ---- */
 
 /* Neighbours are one operation: a truncation may empty more regions than etcd allows operations. */

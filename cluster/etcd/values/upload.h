@@ -28,6 +28,8 @@ EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRec
 /* FALSE: call it again. *out: QFS_OK, QFS_TOO_BIG, QFS_NO_SPACE, or as download.h says of `base`.
  * The session has to be that of etcd_name_write. */
 gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out);
+/* Was it for the object store that the last step returned FALSE? */
+gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload);
 void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn);
 /* `is_unused`: it is certain that no commit names the pieces, and they are deleted. */
 void etcd_upload_free(EtcdUpload *upload, gboolean is_unused);

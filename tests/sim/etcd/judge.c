@@ -321,8 +321,12 @@ static gboolean judge_failure(World *world, const Op *op) {
   const gboolean has_lost_lock = etcd_locks_count_lost(&op->client->host->product->locks) > 0;
   if (!is_too_late && (world->mix->is_calm || op->action == ACTIONS))
     g_assert_cmpstr(qfs_status_name(status), ==, qfs_status_name(QFS_OK));
-  g_assert_true(status != QFS_IO || has_lost_lock || world->rot_us >= op->begun_us ||
-                op->action == STAGE);
+  const Host *host = op->client->host;
+  const gboolean may_await_bucket =
+      world->mix->long_percent > 0 &&
+      (host->product->is_closed || world->now_us >= op->begun_us + host->config.timeout_ms * MS);
+  g_assert_true(status != QFS_IO || may_await_bucket || has_lost_lock ||
+                world->rot_us >= op->begun_us || op->action == STAGE);
   g_assert_true(op->committed == 0 || status == QFS_UNKNOWN); /* J2 */
   world->tally->failed++;
   world->tally->done_unknown += op->committed != 0;
