@@ -339,7 +339,41 @@ static void test_stand_in(void) {
   hand_free(hand);
 }
 
+static gboolean has_lost_long_value(Hand *hand, gconstpointer key) {
+  const QfsRecord *row = hand_row(hand, 2, key);
+  return row == NULL || row->attr.size == 1;
+}
+
+static void test_stand_in_is_needed(void) {
+  /* Node 2 stands in for node 1, and has a write that nobody acknowledged over one that was. A
+   * degraded start leaves node 3 alone in sync. When node 2 returns, its row is replaced. */
+  Hand *hand = hand_new(3, 2);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 3));
+  hand_take_away(hand, 1);
+  g_assert_cmpint(hand_put(hand, key, "v"), ==, QFS_OK);
+  hand_lose(hand, 3, HAND_TYPE(APPLY));
+  hand_submit(hand, hand_put_request(key, "long value"));
+  hand_run(hand, HAND_SECOND / 20);
+  hand_kill(hand);
+  hand_lose(hand, 3, 0);
+  hand_lose(hand, 1, HAND_TYPE(APPLY));
+  hand->away = NODES(2);
+  g_assert_true(hand_start(hand));
+  hand->away = 0;
+  hand_lose(hand, 2, HAND_TYPE(APPLY));
+  hand_run_until(hand, has_lost_long_value, key);
+  g_assert_null(hand_row(hand, 1, key));
+  g_assert_nonnull(hand_row(hand, 2, key));
+  hand_lose(hand, 1, 0);
+  hand_lose(hand, 2, 0);
+  hand_settle(hand, qfs_set_all(3));
+  g_assert_null(hand_row(hand, 2, key));
+  hand_assert_value(hand, key, "v");
+  hand_free(hand);
+}
+
 void directed_catchup_add(void) {
+  g_test_add_func("/catchup/who-stood-in-is-needed-for-the-quorum", test_stand_in_is_needed);
   g_test_add_func("/catchup/who-stood-in-is-given-nothing-older", test_stand_in);
   g_test_add_data_func("/catchup/status-tells-how-far-it-is", NULL, test_progress);
   g_test_add_data_func("/catchup/status-tells-how-far-rebuilding-is", "is rebuilt", test_progress);

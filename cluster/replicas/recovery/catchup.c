@@ -192,6 +192,14 @@ static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint6
          BROKEN(put_back_at_stand_in);
 }
 
+/* After a degraded start fewer nodes than a write quorum may be in sync. Then a stand-in gets the
+ * version that it missed in the same step in which its own row goes, and not only when copying. */
+static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *u,
+                                     const QfsRecord *record) {
+  return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) &&
+         record->seq > u->from && !BROKEN(stand_in_leaves_quorum);
+}
+
 /* A trusted node can tell, though not now. Without its answers the catch-up would not come to its
  * end either. */
 static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
@@ -222,7 +230,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
     extras_next(c, u);
     return;
   }
-  if (record != NULL && !held_before(c, u, qfs_key_hash(extra->key)))
+  if (record != NULL && !held_before(c, u, qfs_key_hash(extra->key)) &&
+      !is_needed_for_quorum(c, u, record))
     record = NULL;
   /* What takes its place waits for what must be there first (prerequisites.c), and nothing is to be
    * missing meanwhile. */
