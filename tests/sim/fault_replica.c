@@ -161,6 +161,16 @@ static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRec
   return FALSE;
 }
 
+/* What the row of `key` held before it rotted; NULL if it is not rotten. */
+static const QfsRecord *before_rot(SimDisk *disk, QfsReplica *real, const char *key) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(QfsRecord) record = NULL;
+  real->ops->record_get(real, key, &record, &error);
+  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)
+             ? g_hash_table_lookup(disk->bad_rows, key)
+             : NULL;
+}
+
 static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gboolean force,
                                    QfsApplyResult *out_result, GError **error) {
   SimDisk *disk = fault(self)->disk;
@@ -171,8 +181,12 @@ static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gb
     return FALSE;
   if (*out_result == QFS_APPLY_APPLIED)
     sim_check_has_chunks(disk->sim, disk->node, record);
+  /* A row whose value has rotted still turns older versions away: its head has a sum of its own. */
+  const QfsRecord *met = old == NULL && *out_result == QFS_APPLY_SUPERSEDED
+                             ? before_rot(disk, real, record->key)
+                             : old;
   if (!force && !disk->rotten)
-    sim_check_merge(disk->sim, disk->node, old, record, *out_result);
+    sim_check_merge(disk->sim, disk->node, met, record, *out_result);
   if (*out_result != QFS_APPLY_SUPERSEDED && sim_record_order(record, old) < 0 &&
       !g_hash_table_contains(disk->planted, record->key)) {
     sim_check_regress(disk->sim, disk->node, old, record, force);
