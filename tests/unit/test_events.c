@@ -165,7 +165,8 @@ static gpointer push_some(gpointer data) {
     g_mutex_lock(&feed->lock);
     guint64 own = ++feed->pushed;
     g_autoptr(QfsRecord) record = qfs_record_new_tombstone("k", own);
-    g_assert_true(qfs_change_feed_push(feed->feed, &(QfsChange){QFS_CHANGE_DELETE, record, NULL}));
+    g_assert_true(qfs_change_feed_push(feed->feed,
+                                       &(QfsChange){.kind = QFS_CHANGE_DELETE, .record = record}));
     g_mutex_unlock(&feed->lock);
     qfs_change_feed_deliver(feed->feed);
     g_assert_cmpuint(__atomic_load_n(&feed->delivered, __ATOMIC_RELAXED), >=, own); /* W2 */
@@ -176,7 +177,7 @@ static gpointer push_some(gpointer data) {
 static void test_feed_keeps_order(void) {
   Feed feed = {.feed = qfs_change_feed_new()};
   g_autoptr(QfsRecord) record = qfs_record_new_tombstone("k", 1);
-  const QfsChange change = {QFS_CHANGE_DELETE, record, NULL};
+  const QfsChange change = {.kind = QFS_CHANGE_DELETE, .record = record};
   g_mutex_init(&feed.lock);
   g_assert_false(qfs_change_feed_push(feed.feed, &change)); /* nobody watches */
   qfs_change_feed_watch(feed.feed, on_change, &feed);
