@@ -30,13 +30,13 @@ QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
   return record;
 }
 
-static gboolean read_free_name(QfsTxn *txn, QfsName *name, guint64 *out_floor) {
+static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
   if (!qfs_name_read(txn, name))
     return FALSE;
   if (qfs_name_dangles(name))
     return qfs_txn_refuse(txn, QFS_IO);
   if (!qfs_record_exists(name->file))
-    return qfs_require_parent(txn, name->key, out_floor);
+    return qfs_require_parent(txn, name->key);
   qfs_txn_answer(txn, name->file, NULL);
   return qfs_txn_refuse(txn, QFS_EXISTS);
 }
@@ -52,12 +52,10 @@ static gboolean require_orphans(QfsTxn *txn) {
 void qfs_rule_create(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   QfsName name;
-  guint64 floor;
-  if (!read_free_name(txn, &name, &floor) ||
+  if (!read_free_name(txn, &name) ||
       ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
     return;
-  /* F4. A directory takes the number and the floor of the last one of its name, and its parent's
-   *     floor. */
+  /* F4. A directory takes the number and the floor of the last one of its name. */
   const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
   guint64 timestamp, number = 0;
   if (last != NULL && request->number == 0 && !BROKEN(directory_number_forgotten))
@@ -67,7 +65,7 @@ void qfs_rule_create(QfsTxn *txn) {
     return;
   QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
   if (request->kind == QFS_KIND_DIRECTORY)
-    record->digest = MAX(qfs_floor_of(last), BROKEN(floor_not_inherited) ? 0 : floor);
+    record->digest = qfs_floor_of(last);
   if (request->data != NULL) {
     qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
     record->attr.size = g_bytes_get_size(request->data);

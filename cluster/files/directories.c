@@ -1,18 +1,29 @@
 /* directories.c - what a change requires of the directories around it. */
 #include "cluster/files/rules.h"
 
-gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor) {
+gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
   const guint64 number = qfs_key_dir(key);
   const QfsHold hold = BROKEN(parent_not_held) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
-  const QfsRecord *parent = NULL;
-  if (number > QFS_ROOT_NUMBER) { /* the root is never removed or replaced */
-    if (!txn->ops->directory(txn, number, hold, &parent))
+  const QfsRecord *parent;
+  if (number <= QFS_ROOT_NUMBER) /* the root is never removed or replaced */
+    return TRUE;
+  if (!txn->ops->directory(txn, number, hold, &parent))
+    return FALSE;
+  return parent != NULL || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+}
+
+gboolean qfs_read_floor(QfsTxn *txn, const char *key, guint64 *out) {
+  const QfsRecord *above;
+  *out = 0;
+  for (guint64 at = qfs_key_dir(key); at > QFS_ROOT_NUMBER; at = qfs_key_dir(above->key)) {
+    if (!txn->ops->directory(txn, at, QFS_HOLD_NOTHING, &above))
       return FALSE;
-    if (parent == NULL)
-      return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+    if (above == NULL)
+      break;
+    *out = MAX(*out, qfs_floor_of(above));
+    if (BROKEN(floor_of_parent_only))
+      break;
   }
-  if (out_floor != NULL)
-    *out_floor = parent != NULL ? parent->digest : 0;
   return TRUE;
 }
 

@@ -4,9 +4,8 @@
  *  F1. Every name is in a directory that exists, and every directory is below the root.
  *  F2. No two files have one number.
  *  F3. A file with several names counts them, and goes with the last one.
- *  F4. A deleted key stays deleted for a write with an older timestamp, also when its directory was
- *      removed, moved away or replaced since. Not so where a directory further up was replaced, and
- *      the present directory of the key was moved there, alone or inside another one.
+ *  F4. A deleted key stays deleted for a write with an older timestamp, also when a directory on its
+ *      path was removed, moved away or replaced since.
  *
  * Threading: pure functions.
  */

@@ -43,7 +43,7 @@ static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks
 static gboolean require_tree(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *version = txn->request->version;
   if (!qfs_record_exists(name->entry))
-    return !qfs_record_exists(version) || qfs_require_parent(txn, name->key, NULL);
+    return !qfs_record_exists(version) || qfs_require_parent(txn, name->key);
   return !qfs_is_directory(name->entry) || qfs_is_directory(version) ||
          qfs_require_empty(txn, name->entry);
 }

@@ -141,7 +141,7 @@ static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint6
 void qfs_rule_link(QfsTxn *txn) {
   QfsName from, to;
   guint64 timestamp;
-  if (!read_linkable(txn, &from, &to) || !qfs_require_parent(txn, to.key, NULL) ||
+  if (!read_linkable(txn, &from, &to) || !qfs_require_parent(txn, to.key) ||
       !qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),
                             &timestamp))
     return;
@@ -171,7 +171,7 @@ static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
 /* T8 holds without a new timestamp: a LINK wins over a file, and more names win over fewer. */
 void qfs_rule_import_link(QfsTxn *txn) {
   QfsName from, to;
-  if (read_importable(txn, &from, &to) && qfs_require_parent(txn, to.key, NULL) &&
+  if (read_importable(txn, &from, &to) && qfs_require_parent(txn, to.key) &&
       qfs_name_drop_imported(txn, &to))
     add_name(txn, &from, &to, from.file->timestamp, txn->request->version->timestamp);
 }

@@ -37,7 +37,7 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
   if (txn->request->flags & QFS_RENAME_EXCHANGE)
     return qfs_require_no_loop(txn, from->entry, to->key) &&
            qfs_require_no_loop(txn, to->entry, from->key);
-  if (!qfs_require_parent(txn, to->key, NULL))
+  if (!qfs_require_parent(txn, to->key))
     return FALSE;
   if (qfs_is_directory(to->entry) && !BROKEN(full_directory_replaced) &&
       !qfs_require_empty(txn, to->entry))

@@ -51,9 +51,11 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name);
 
 /* ---- directories: directories.c ---- */
 
-/* F1. The directory of `key` has to exist: QFS_NOT_FOUND. *out_floor (may be NULL) is the timestamp
- * up to which everything in it counts as deleted; 0: nothing does. */
-gboolean qfs_require_parent(QfsTxn *txn, const char *key, guint64 *out_floor);
+/* F1. The directory of `key` has to exist: QFS_NOT_FOUND. */
+gboolean qfs_require_parent(QfsTxn *txn, const char *key);
+/* F4. The highest floor of the directories above `key`. A new version of that timestamp or an older
+ * one counts as deleted; with 0 none does. */
+gboolean qfs_read_floor(QfsTxn *txn, const char *key, guint64 *out);
 /* F1. QFS_NOT_EMPTY. */
 gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory);
 /* F1. `moved` must not get below itself at `key`: QFS_INVALID. */

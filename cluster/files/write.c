@@ -102,14 +102,14 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
-/* F4. A value of a time when another directory had the parent's name stays deleted. */
+/* F4. A value of a time when another directory was on its path stays deleted. */
 static gboolean require_place(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
-  guint64 floor;
-  if (!qfs_require_parent(txn, request->key, &floor))
+  guint64 floor = 0;
+  if (!qfs_require_parent(txn, request->key) ||
+      ((request->flags & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
     return FALSE;
-  if ((request->flags & QFS_WRITE_TIMESTAMP) && floor != 0 && request->timestamp <= floor &&
-      !BROKEN(moved_away_forgotten))
+  if (floor != 0 && request->timestamp <= floor && !BROKEN(moved_away_forgotten))
     return qfs_superseded(txn, NULL, floor);
   return TRUE;
 }

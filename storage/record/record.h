@@ -107,7 +107,7 @@ typedef struct {
   GBytes *xattrs; /* never NULL; canonical list: see qfs_xattrs in fs/; opaque here */
   GBytes *spans;  /* never NULL; see spans.h; empty without an object */
   /* digest of the data: XXH3 of the bytes if one write brought them all, else chained; of a
-   * directory, and of the tombstone of one: timestamp up to which everything in it counts as
+   * directory, and of the tombstone of one: timestamp up to which everything below it counts as
    * deleted; 0: nothing does */
   guint64 digest;
 } QfsRecord;

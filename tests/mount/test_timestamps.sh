@@ -69,7 +69,8 @@ is "$("$QUORUMFS" put "$mnt/sign" b --timestamp 1)" "superseded by 9223372036854
 
 # Whatever became of its directory, a deleted key stays so.
 n=0
-for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 'rm -r d; ln -s x d; mv d e' 'mkdir e; mv -T e d/s'; do
+for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 'rm -r d; ln -s x d; mv d e' 'mkdir e; mv -T e d/s' \
+  'rm -r d; mkdir -p e/s; mv e d' 'mv d e; mkdir d f; mv f d/s'; do
   dir=$mnt/between$((n += 1))
   "$QUORUMFS" put -q "$dir/d/s/k" x --timestamp 10 && "$QUORUMFS" delete -q "$dir/d/s/k" --timestamp 100
   (cd "$dir" && eval "$between")

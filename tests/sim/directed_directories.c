@@ -168,6 +168,16 @@ static void test_moved_away(void) {
   g_assert_false(takes(hand, later, 150));
   g_autofree char *below = qfs_key_in(later, "below");
   g_assert_false(takes(hand, make_any(hand, below), 150));
+  /* The same in a directory that is moved there, and in one inside that. */
+  const guint64 outer = make_any(hand, "outer");
+  g_autofree char *inner_key = qfs_key_in(outer, "inner"), *target = qfs_key_in(later, "outer");
+  const guint64 inner = make_any(hand, inner_key);
+  g_assert_cmpint(hand_rename(hand, "outer", target), ==, QFS_OK);
+  g_assert_false(takes(hand, outer, 150));
+  g_assert_false(takes(hand, inner, 150));
+  /* The floor belongs to the path: nothing was deleted where the directory goes next. */
+  g_assert_cmpint(hand_rename(hand, target, "elsewhere"), ==, QFS_OK);
+  g_assert_true(takes(hand, inner, 150));
   hand_free(hand);
 }
 
