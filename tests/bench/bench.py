@@ -42,12 +42,17 @@ def run_case(build, running, case, rounds, progress, problems):
     return results
 
 
-def start_all(wanted, work, build):
-    running, missing = {}, {}
+def chosen_peers(given, work):
     for kind in peers.ALL:
-        if wanted and kind.name not in wanted and kind is not peers.Quorumfs:
-            continue
-        peer = kind(work, build)
+        if not given.peer or kind.name in given.peer or kind is peers.Quorumfs:
+            yield kind(work, given.build)
+    if given.before:
+        yield peers.Before(work, given.before)
+
+
+def start_all(chosen):
+    running, missing = {}, {}
+    for peer in chosen:
         try:
             peer.start()
             running[peer.name] = peer
@@ -75,6 +80,7 @@ def arguments():
     parser.add_argument("--quick", action="store_true", help="1 KiB and one client only, no bulk transfers")
     parser.add_argument("--only", metavar="CASE", action="append", help="this case alone, such as get or put-durable; may be repeated")
     parser.add_argument("--peer", metavar="NAME", action="append", help="quorumfs and this peer alone; may be repeated")
+    parser.add_argument("--before", metavar="DIR", help="the build directory of another quorumfs, which is then a peer")
     parser.add_argument("--json", metavar="FILE", help="all figures, also of each round")
     parser.add_argument("--plot", metavar="FILE.svg", help="a plot (gnuplot); FILE.png makes a PNG")
     parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile: on ext4 (/var/tmp)")
@@ -86,6 +92,8 @@ def main():
     given = arguments()
     if os.geteuid() != 0:
         sys.exit("run.sh: must be root: it drops the kernel's caches and starts servers")
+    if given.before and not os.access(os.path.join(given.before, "quorumfs"), os.X_OK):
+        sys.exit(f"run.sh: {given.before} has no program quorumfs")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     wanted = [case for case in cases.cases(given.quick) if not given.only or case.id in given.only]
     bulk_wanted = [] if given.quick or given.only and not set(given.only) & set(bulk.IDS) else \
@@ -96,7 +104,7 @@ def main():
     running, figures, problems = {}, {}, []
     try:
         print("starting:")
-        running, missing = start_all(given.peer, work, given.build)
+        running, missing = start_all(chosen_peers(given, work))
         if "quorumfs" not in running:
             sys.exit("run.sh: quorumfs itself did not start")
         progress = Progress(sum(given.rounds * len([p for p in case.peers if p in running]) for case in wanted) or 1)

@@ -58,11 +58,11 @@ def fill(target, build):
 
 
 def list_rounds(running, rounds):
-    places = directories(running, ["quorumfs", "ext4"])  # passthrough_ll holds each file that was looked up open, and may not
+    places = directories(running, ["quorumfs", "before", "ext4"])  # passthrough_ll holds each file that was looked up open, and may not
     for name in places:
         places[name] = os.path.join(places[name], "many")
         os.makedirs(places[name])
-        fill("file:" + places[name], running[name].build)
+        fill("file:" + places[name], running["quorumfs"].build)
     took = {name: [] for name in places}
     for number in range(rounds + 1):
         for name, place in places.items():

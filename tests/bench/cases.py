@@ -6,7 +6,7 @@ them all alike; the figure of a case is the median of its rounds.
 """
 from dataclasses import dataclass
 
-FILES = ["quorumfs", "ext4", "minimal FUSE", "passthrough_ll", "GlusterFS"]
+FILES = ["quorumfs", "before", "ext4", "minimal FUSE", "passthrough_ll", "GlusterFS"]
 STORES = ["Redis everysec", "Redis always", "etcd", "SQLite", "quorumfs API"]
 ALL = FILES + STORES
 

@@ -147,6 +147,11 @@ class Quorumfs(Mounted):
         self.values()
 
 
+class Before(Quorumfs):
+    """Another build of quorumfs: what a change is held against."""
+    name = "before"
+
+
 class Engine(Peer):
     """The same in the measuring process itself, without a mount."""
     name = "quorumfs API"

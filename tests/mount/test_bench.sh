@@ -23,11 +23,11 @@ for place in sys.argv[2:]:
 END
 }
 
-output=$(bench bench.py --quick --rounds 1 --only get --only put-durable --peer ext4 --json "$work/figures.json")
+output=$(bench bench.py --quick --rounds 1 --only get --only put-durable --peer ext4 --before "$build" --json "$work/figures.json")
 is $? 0 "a run beside ext4 succeeds: $(tail -n 1 <<<"$output")"
 has "$output" "get, hot, µs" "it prints a table"
 has "$output" "durable put / ext4 write and fsync" "and how that stands to the targets"
-passes "and keeps the figures" above_zero get/quorumfs get/ext4 put-durable/quorumfs put-durable/ext4
+passes "and keeps the figures" above_zero get/quorumfs get/ext4 get/before put-durable/quorumfs put-durable/ext4
 output=$(bench bench.py --only nothing)
 is $? 1 "an unknown case is refused"
 has "$output" "no such case" "with the reason"
