@@ -29,6 +29,7 @@ typedef struct {
   guint scrub_period_s; /* 0: only by command */
   guint64 size_max;     /* bytes that all values may take, of one copy each; 0: as many as fit */
   gboolean faults;      /* fault injection allowed */
+  gboolean existing;    /* no store is to be made; for the embedded engine the caller checks that */
   /* the store is deleted when the process ends, which has no other one: nothing is synced */
   gboolean temporary;
   QfsEtcdConfig etcd; /* that engine also uses timeout_ms and tombstone_grace_s */

@@ -121,7 +121,9 @@ enum {
   /* the user was told that it is done: it takes space that is kept for such on full disks */
   QFS_WRITE_PROMISED = 1 << 15,
   QFS_WRITE_ASK = 1 << 14, /* nothing is written: QFS_OK if `may` says so */
-  /* Alone or with STAGED: `key` gets `version`, a record of another store, if that is newer
+  /* With REPLACE or IMPORT, for other hosts: who has the file open keeps the old value. */
+  QFS_WRITE_PUT = 1 << 16,
+  /* Alone, or with STAGED or PUT: `key` gets `version`, a record of another store, if that is newer
    * (qfs_import_order); else `superseded`. It may be of any kind but LINK. Its bytes are its tail,
    * or the staged ones; the rest of its size is a hole. The requester minds floors. A hard link to
    * the same file (qfs_is_same_file) stays one. QFS_EXISTS: a value would replace a hard link to

@@ -39,3 +39,13 @@ void qfs_shared_status_free(QfsSharedStatus *status) {
   g_free(status->warning);
   g_free(status);
 }
+
+void qfs_shared_status_warn(QfsSharedStatus *status, const char *format, ...) {
+  GString *text = g_string_new(status->warning);
+  va_list arguments;
+  va_start(arguments, format);
+  g_string_append_vprintf(g_string_append(text, text->len > 0 ? "; " : ""), format, arguments);
+  va_end(arguments);
+  g_free(status->warning);
+  status->warning = g_string_free(text, FALSE);
+}

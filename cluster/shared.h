@@ -26,14 +26,20 @@ G_BEGIN_DECLS
 /* CLOCK_BOOTTIME in microseconds: it goes on while the machine is suspended. */
 gint64 qfs_boottime_us(void);
 
+/* How a write changed the bytes of a value. Stored numbers: never renumber. */
+typedef enum {
+  QFS_FOREIGN_IN_PLACE = 0, /* or not at all */
+  QFS_FOREIGN_REPLACED = 1, /* it got all its bytes anew (QFS_WRITE_REPLACE) */
+  QFS_FOREIGN_PUT = 2,      /* the same, and readers keep the old ones (QFS_WRITE_PUT) */
+} QfsForeignKind;
+
 /* One key of a transaction. A record is NULL where the key had, or has, no file. */
 typedef struct {
   const char *key;
   const QfsRecord *before, *after;
   /* `before` has its tail. That is so unless `after` is the same file with the same tail */
   gboolean is_whole;
-  /* `after` got all its bytes anew (QFS_WRITE_REPLACE), and was not changed in place */
-  gboolean replaces;
+  QfsForeignKind kind;
 } QfsForeignWrite;
 
 /* S1. The `n` keys of one transaction, borrowed. With n == 0 changes were missed: anything may have
@@ -59,6 +65,8 @@ typedef struct {
   char *version; /* NULL: it has never answered */
   char *fault;   /* why it does not answer; NULL: it does */
   gboolean is_leader, is_in_use;
+  gboolean lacks_leader; /* it runs */
+  gboolean denies;       /* it rejects this host's login, or the login has no right to the prefix */
   guint64 answer_us;
 } QfsMemberStatus;
 
@@ -81,8 +89,12 @@ typedef struct {
   guint lost_locks;          /* files; this host changes nothing until their locks are released */
   /* why requests failed last, with the way out; NULL: none failed */
   char *last_fault;
-  char *bucket_fault; /* why the last request to the object store failed; NULL: it did not */
-  char *warning;      /* of etcd's version; NULL: none */
+  char *bucket_fault;      /* why the last request to the object store failed; NULL: it did not */
+  char *warning;           /* of etcd's version, or of options; NULL: none */
+  gboolean is_new;         /* this mount has made the store */
+  gboolean is_lost;        /* etcd was wiped or restored: this mount serves no more */
+  gboolean has_met_damage; /* it found a piece missing or damaged in the last hour */
+  gboolean lacks_bucket;   /* it has met pieces in an object store, and has no chunks= */
   /* since the start */
   guint64 requests; /* transactions and ranges sent to etcd */
   guint64 bucket_requests, conflicts, failovers, sessions, pieces_collected, compactions;
@@ -90,6 +102,8 @@ typedef struct {
 
 QfsSharedStatus *qfs_shared_status_new(void);
 void qfs_shared_status_free(QfsSharedStatus *status); /* accepts NULL */
+/* Appends to `warning`. */
+void qfs_shared_status_warn(QfsSharedStatus *status, const char *format, ...) G_GNUC_PRINTF(2, 3);
 
 /* ---- configuration of the etcd engine ---- */
 

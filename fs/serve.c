@@ -337,7 +337,13 @@ static gboolean listen_for_metrics(Serve *serve, GError **error) {
 static QfsEngine *open_etcd(Serve *serve, GError **error) {
   QfsEngineConfig *config = &serve->options->engine;
   config->etcd.host_name = g_strdup_printf("%s:%s", g_get_host_name(), serve->point->path);
-  return qfs_engine_open_etcd(config, error);
+  QfsEngine *engine = qfs_engine_open_etcd(config, error);
+  if (engine == NULL)
+    return NULL;
+  QfsEngineStatus *status = qfs_engine_status(engine);
+  serve->options->is_new = status->shared->is_new;
+  qfs_engine_status_free(status);
+  return engine;
 }
 
 static QfsEngine *open_embedded(Serve *serve, GError **error) {

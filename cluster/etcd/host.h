@@ -28,7 +28,8 @@ void etcd_host_tick(EtcdHost *host, gboolean is_tight);
 void etcd_host_submit(EtcdHost *host, QfsRequest *request);
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in `quorum`, `count` and what is about collecting; of `shared`: hosts, revision,
- * lease_left_ms, lost_locks, last_fault, conflicts, sessions, pieces_collected, compactions. */
+ * lease_left_ms, lost_locks, last_fault, lacks_bucket, has_met_damage, conflicts, sessions,
+ * pieces_collected, compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 
 /* Any thread. */

@@ -49,6 +49,8 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   shared->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;
   shared->lost_locks = etcd_locks_count_lost(&host->locks);
   shared->last_fault = g_strdup(host->io.last_fault);
+  shared->lacks_bucket = host->io.lacks_bucket;
+  shared->has_met_damage = etcd_now_us(&host->io) < host->io.damage_told_until_us;
   shared->conflicts = host->conflicts;
   shared->sessions = host->session.count;
   list_hosts(host, shared->hosts);

@@ -203,8 +203,10 @@ static void tell_kept_out(const char *path, const char *absolute) {
     return;
   }
   g_autofree char *word = qfs_shell_word(absolute);
-  g_autofree char *command = g_strdup_printf("; ask as that user: 'sudo -u %s %s %s'",
-                                             user->pw_name, g_get_prgname(), word);
+  g_autofree char *command = g_str_has_suffix(g_get_prgname(), " copy")
+                                 ? g_strdup("; unmount it, and name its store's directory")
+                                 : g_strdup_printf("; ask as that user: 'sudo -u %s %s %s'",
+                                                   user->pw_name, g_get_prgname(), word);
   cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other%s)", path,
            g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
 }

@@ -27,6 +27,11 @@ static void tell_failure(const char *path, const GError *error) {
   cli_fail(cli_code(error->code), "copy: %s%s%s", path, *path != '\0' ? ": " : "", error->message);
 }
 
+static void tell_left_out(const char *path) {
+  erase_progress();
+  cli_error("copy: %s: left out: the target has deleted it later", path);
+}
+
 static char *summary_json(const QfsCopyCounts *counts) {
   static const char *const names[QFS_COPY_COUNTS] = {
       [QFS_COPY_COPIED] = "copied",       [QFS_COPY_TOMBSTONES] = "deleted",
@@ -42,7 +47,7 @@ static char *summary_json(const QfsCopyCounts *counts) {
 static char *summary_text(const QfsCopyCounts *counts) {
   const guint64 *n = counts->of;
   g_autofree char *size = size_text(counts);
-  return g_strdup_printf("%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deleted, "
+  return g_strdup_printf("%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletions, "
                          "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT
                          " newer at the target, "
                          "%" G_GUINT64_FORMAT " failed\n",
@@ -77,7 +82,8 @@ static int run(char **arguments, gboolean json, gboolean quiet) {
   const QfsCopyConfig config = {.source = source.mountpoint,
                                 .target = target.mountpoint,
                                 .progress = !quiet && isatty(STDERR_FILENO) ? draw_progress : NULL,
-                                .failed = tell_failure};
+                                .failed = tell_failure,
+                                .left_out = quiet || json ? NULL : tell_left_out};
   QfsCopyCounts counts;
   const gboolean is_through = qfs_copy(&config, &counts);
   erase_progress();
@@ -107,7 +113,10 @@ int cli_copy(int argc, char **argv) {
           "  OPTIONS       as for 'quorumfs mount -o', such as engine=etcd,endpoints=URL\n"
           "                or store=DIR; a TARGET that does not exist is made\n"
           "\n"
-          "Exit status: 0 all is copied and on stable storage, 1 not, 2 wrong usage.",
+          "A file that TARGET has deleted later is left out, and named on standard error.\n"
+          "\n"
+          "Exit status: 0 TARGET has the newer version of every name, on stable storage,\n"
+          "1 not, 2 wrong usage.",
       .min = 2,
       .max = 2,
   };

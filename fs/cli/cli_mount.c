@@ -49,7 +49,7 @@ static const char description[] =
     "                        as for every FUSE filesystem\n"
     "\n"
     "With engine=etcd (see many-machines.md) timeout is 5000 and noatime is on by default. store,\n"
-    "existing, nodes, replicas, nodeI, scrub_period, size, ephemeral and faults do not apply.\n"
+    "nodes, replicas, nodeI, scrub_period, size, ephemeral and faults do not apply.\n"
     "  endpoints=URL+URL     the members of the cluster, such as https://a:2379+https://b:2379\n"
     "  prefix=PATH           the store's place among etcd's keys (default: /quorumfs)\n"
     "  cacert=FILE           the authority of the members' certificates (default: the system's)\n"
@@ -69,9 +69,8 @@ static const char description[] =
     "                        unused pieces of long values stay so long, at least 3 (default: 60)\n"
     "  compact=SECONDS       compact the cluster's history beyond this age (default: 300; 0: no)\n"
     "\n"
-    "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused: wrong usage, or the store or the "
-    "mountpoint\n"
-    "is in use; then nothing was changed.";
+    "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused, and nothing was changed: wrong\n"
+    "usage, the store or the mountpoint is in use, or etcd or the object store cannot be used.";
 
 typedef struct {
   char **lists; /* of -o */
@@ -169,7 +168,11 @@ static gboolean check_new(QfsOptions *options) {
     is_there = is_there || has_replica(dir) || has_replica(options->engine.node_dirs[i]);
   }
   options->is_new = !is_there;
-  if (options->is_new && options->existing) {
+  if (options->is_new && options->is_brief && options->engine.existing) {
+    cli_error("store %s: there is none", store);
+    return FALSE;
+  }
+  if (options->is_new && options->engine.existing) {
     cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted? "
               "If only this directory is lost, name a node: -o node1=DIR",
               store);
@@ -398,7 +401,7 @@ static int mount_at(const Flags *flags, const char *path) {
     return CLI_USAGE;
   if (!parse_options(flags, options, path, &error))
     return usage_error(error);
-  options->existing |= flags->existing;
+  options->engine.existing |= flags->existing;
   options->is_brief = flags->out_child != NULL;
   g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, flags->create, &error);
   if (point == NULL)

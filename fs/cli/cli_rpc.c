@@ -21,13 +21,16 @@ static int failed(const char *path, int error, const char *explanation) {
   return CLI_FAILED;
 }
 
+static int failed_in_store(const char *path, int error) {
+  return failed(path, error, cli_explain(path, error));
+}
+
 /* Of the request itself, as the daemon takes it. */
 static int refused(const char *path, int error) {
-  return failed(
-      path, error,
-      error == EPERM
-          ? "timestamps so near the last one are for the user who mounted the store, and root"
-          : cli_explain(path, error));
+  if (error != EPERM)
+    return failed_in_store(path, error);
+  return failed(path, error,
+                "timestamps so near the last one are for the user who mounted the store, and root");
 }
 
 static gboolean write_all(int fd, const char *data, gsize len) {
@@ -57,7 +60,7 @@ static int copy_value(const char *path, int to) {
       return CLI_FAILED;
     }
     if (!write_all(to, buffer, (gsize)got))
-      return failed(path, errno, cli_explain(path, errno));
+      return failed_in_store(path, errno);
   }
 }
 
@@ -122,7 +125,7 @@ static int talk(const CliChange *change, int fd, const char *header) {
     got = pread(fd, answer, sizeof answer - 1, 0);
   while (got < 0 && errno == EINTR);
   if (got < 0)
-    return failed(path, errno, cli_explain(path, errno));
+    return failed_in_store(path, errno);
   answer[got] = '\0';
   return print_answer(change, answer);
 }
@@ -171,7 +174,7 @@ int cli_rpc(const CliChange *change) {
   if (!look_up_parents(root, key, creates)) {
     int error = errno;
     close(fd);
-    return failed(path, error, cli_explain(path, error));
+    return failed_in_store(path, error);
   }
   g_autofree char *header = make_header(change, key);
   int status = talk(change, fd, header);

@@ -246,7 +246,7 @@ static QfsRequest *change_request(ControlCopy *copy, QfsRequestType type, const 
 
 static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *asked) {
   QfsRequest *request = change_request(copy, QFS_REQUEST_WRITE, asked->key);
-  request->flags = QFS_WRITE_IMPORT;
+  request->flags = QFS_WRITE_IMPORT | QFS_WRITE_PUT;
   if (asked->flag) {
     request->flags |= QFS_WRITE_STAGED;
     request->object = copy->staged.object;

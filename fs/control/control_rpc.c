@@ -430,7 +430,7 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
     request->flags = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0);
   } else {
-    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE |
+    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE |
                      (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
     set_created(rpc, dir, request);

@@ -27,7 +27,9 @@ static const char *explain(int code) {
   case ECONNABORTED:
     return "its daemon is gone";
   case EHOSTDOWN:
-    return "too few nodes are up";
+    return "too few of its nodes, or of etcd's members, are up";
+  case EFBIG:
+    return "File too large: without chunks= a store in etcd takes files of 8 MiB at most";
   default:
     return g_strerror(code);
   }

@@ -36,6 +36,8 @@ typedef struct {
   /* Called by any thread, one call at a time. `progress`: five times a second; may be NULL. */
   void (*progress)(const QfsCopyCounts *counts);
   void (*failed)(const char *path, const GError *error);
+  /* A file of the source is not copied, because the target deleted it later. May be NULL. */
+  void (*left_out)(const char *path);
 } QfsCopyConfig;
 
 /* TRUE: it went through everything, and the result is on stable storage; single names may have

@@ -81,6 +81,8 @@ void copy_postpone(Copy *copy, CopyLater later, CopyEntry *entry);
 /* Until all tasks are done. Then the caller may use `copy` without the lock. */
 void copy_wait(Copy *copy);
 void copy_count(Copy *copy, QfsCopyCount count, guint64 n);
+/* Call it when a file was handled as `count`. Tells the user if the target is left without it. */
+void copy_tell_if_left_out(Copy *copy, const CopyEntry *entry, QfsCopyCount count);
 
 /* ---- transfer.c: these keep entry->target current ---- */
 

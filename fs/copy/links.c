@@ -72,6 +72,7 @@ static gboolean copy_names(CopyWorker *worker, CopyEntry *names, GError **error)
         return FALSE;
     }
     counts.of[count]++;
+    copy_tell_if_left_out(worker->copy, entry, count);
   }
   for (QfsCopyCount count = 0; count < QFS_COPY_COUNTS; count++)
     copy_count(worker->copy, count, counts.of[count]);

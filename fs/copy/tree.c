@@ -28,6 +28,7 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
   if (!copy_transfer(worker, entry, whole != NULL ? whole : entry->source, &count, error))
     return FALSE;
   copy_count(worker->copy, count, 1);
+  copy_tell_if_left_out(worker->copy, entry, count);
   return TRUE;
 }
 

@@ -56,7 +56,7 @@ static gint64 current_us_locked(QfsFs *fs, const QfsInode *inode, gint64 since_u
 }
 
 gboolean qfs_coherence_is_current_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
-  return !is_stored(inode) || current_us_locked(fs, inode, since_us) >= 0;
+  return is_stored(inode) ? current_us_locked(fs, inode, since_us) >= 0 : !inode->shared.is_unseen;
 }
 
 /* Counted by g_atomic_rc_box: the request has it, and the root's timer. */
@@ -64,7 +64,8 @@ typedef struct {
   QfsFs *fs;
   QfsInode *inode;
   guint64 generation;
-  QfsCall *call; /* fs->lock; NULL: it has gone on */
+  gboolean is_of_former; /* it only waits until the key's present version may be shown */
+  QfsCall *call;         /* fs->lock; NULL: it has gone on */
 } Refresh;
 
 static void refreshed(QfsRequest *request, gpointer user_data) {
@@ -74,6 +75,8 @@ static void refreshed(QfsRequest *request, gpointer user_data) {
   g_mutex_lock(&fs->lock);
   if (request->status == QFS_OK)
     qfs_inode_learn_locked(fs, inode, request->record, qfs_known_of(request), refresh->generation);
+  if (refresh->is_of_former)
+    inode->shared.is_unseen = FALSE;
   qfs_inode_trim_locked(inode);
   const gboolean goes_on = request->status == QFS_OK || inode->key == NULL || inode == fs->root;
   QfsCall *call = g_steal_pointer(&refresh->call);
@@ -107,8 +110,10 @@ static gboolean refresh_first(QfsCall *call) {
     return FALSE;
   }
   Refresh *refresh = g_atomic_rc_box_new(Refresh);
-  *refresh = (Refresh){fs, qfs_inode_ref_locked(inode), fs->generation, call};
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, refreshed, refresh);
+  const gboolean is_former = inode->key == NULL;
+  *refresh = (Refresh){fs, qfs_inode_ref_locked(inode), fs->generation, is_former, call};
+  QfsRequest *request = qfs_request_new(
+      QFS_REQUEST_GET, is_former ? inode->record->key : inode->key, refreshed, refresh);
   request->since_us = call->since_us;
   if (call->operation != QFS_OPERATION_GET && g_queue_is_empty(&inode->handles))
     request->flags = QFS_GET_ATTRS;
@@ -116,7 +121,7 @@ static gboolean refresh_first(QfsCall *call) {
   if (inode == fs->root)
     qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),
                   root_wait_due, g_atomic_rc_box_acquire(refresh));
-  qfs_fs_submit_for(fs, inode, request);
+  qfs_fs_submit_for(fs, is_former ? NULL : inode, request);
   return TRUE;
 }
 

@@ -2,6 +2,7 @@
 #include "fs/kernel/foreign.h"
 #include "fs/kernel/coherence.h"
 #include "fs/kernel/following.h"
+#include "fs/kernel/former.h"
 #include "fs/kernel/moves.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/pages.h"
@@ -68,10 +69,21 @@ GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
 
 /* --- one key --- */
 
+static gboolean has_reader_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (((const QfsHandle *)l->data)->kind != QFS_HANDLE_WRITER)
+      return TRUE;
+  return FALSE;
+}
+
 static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
   inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-  qfs_pages_outdated_locked(fs, inode, NULL, NULL);
-  if (!write->replaces) {
+  /* execve(2) may be about to open what was put, and maps it without asking for its size. */
+  if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT)
+    qfs_pages_follow_locked(fs, inode, write->after);
+  else
+    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  if (write->kind == QFS_FOREIGN_IN_PLACE) {
     inode->shared.patched = write->after->timestamp;
     return;
   }
@@ -83,11 +95,31 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
 /* The file stays at its key. */
 static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
   const QfsAttr *before = &write->before->attr, *after = &write->after->attr;
-  if (S_ISREG(inode->mode) && (write->replaces || write->before->digest != write->after->digest))
+  if (S_ISREG(inode->mode) &&
+      (write->kind != QFS_FOREIGN_IN_PLACE || write->before->digest != write->after->digest))
     bytes_changed_locked(fs, inode, write);
   if (after->mtime_ns != before->mtime_ns &&
       (after->ctime_ns >= inode->times_ns || !inode->times_dirty))
     inode->times_ns = 0; /* a directory's remembered times give way */
+}
+
+/* Does the open file go on as the version that was put over? Not while this host changes it: the
+ * answer to that has to find the inode that has the name. */
+static gboolean stays_behind_locked(const QfsInode *inode, const QfsForeignWrite *write) {
+  return write->kind == QFS_FOREIGN_PUT && write->is_whole && S_ISREG(inode->mode) &&
+         has_reader_locked(inode) && inode->named && !inode->pending && inode->mutations == 0 &&
+         inode->blocked == 0 && inode->shared.seen <= write->before->timestamp;
+}
+
+/* As after a put on this host (former.h). */
+static GSList *stay_behind_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write,
+                                  GSList *voids) {
+  voids = qfs_coherence_forget_entry_locked(fs, inode, write->key, FALSE, voids);
+  qfs_paths_drop_entry_locked(fs, write->key, FALSE); /* it would hold the old pieces */
+  inode->shared.is_unseen =
+      inode->record == NULL || inode->record->timestamp != write->before->timestamp;
+  qfs_fs_drop_pins(fs, qfs_former_put_over_locked(fs, inode, write->before));
+  return voids;
 }
 
 /* The file has left its key. The other keys of the transaction show where it went. */
@@ -123,6 +155,8 @@ static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *vo
   qfs_coherence_mark_locked(fs, write->key);
   if (!keeps_name(write) && write->before != write->after)
     voids = name_changed_locked(fs, write, voids);
+  else if (inode != NULL && is_file(write->before) && stays_behind_locked(inode, write))
+    voids = stay_behind_locked(fs, inode, write, voids);
   else if (inode != NULL && is_file(write->before) && is_file(write->after))
     file_changed_locked(fs, inode, write);
   return qfs_coherence_forget_attr_locked(inode, voids);
@@ -170,7 +204,7 @@ void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
   g_mutex_lock(&fs->lock);
   GSList *voids = n == 0 ? forget_all_locked(fs) : NULL;
   for (guint i = 0; i < n; i++)
-    if (writes[i].replaces && keeps_name(&writes[i]))
+    if (writes[i].kind == QFS_FOREIGN_REPLACED && keeps_name(&writes[i]))
       wait_for_readers_locked(fs, writes[i].before);
   for (guint i = 0; i < n; i++)
     voids = forget_locked(fs, &writes[i], voids);

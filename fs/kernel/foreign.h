@@ -1,6 +1,6 @@
 /* foreign.h - the listener of a shared store: what a change by another host does to this mount.
  *
- * It marks keys (coherence.h), moves inodes (moves.h) and has the kernel forget. It learns no
+ * It marks keys (coherence.h), moves inodes (moves.h) and has the kernel forget. It shows no
  * record (cluster/shared.h S5), and waits for no request and no lock of the kernel. It waits only
  * for who has just opened a cached value that is replaced, half a second at most.
  */

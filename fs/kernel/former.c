@@ -37,21 +37,39 @@ void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
   g_mutex_lock(&fs->lock);
 }
 
-GSList *qfs_former_begin_locked(QfsInode *inode, QfsRecord *last) {
+GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last) {
   if (inode->key != NULL)
     return qfs_former_end_locked(inode);
   if (last == NULL)
     return NULL;
   gboolean pinned = inode->kept != NULL && qfs_object_equal(inode->kept->object, last->object);
-  qfs_record_ref(last);
-  qfs_record_unref(inode->record);
-  inode->record = last;
+  g_autoptr(QfsRecord) outdated = inode->record;
+  inode->record = qfs_record_ref(last);
   inode->known = pinned || qfs_object_is_none(last->object) ? QFS_KNOWN_ALL : QFS_KNOWN_NOTHING;
   return NULL;
 }
 
 GSList *qfs_former_end_locked(QfsInode *inode) {
   return inode->kept != NULL ? g_slist_prepend(NULL, g_steal_pointer(&inode->kept)) : NULL;
+}
+
+GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
+  GHashTableIter iter;
+  gpointer name;
+  /* What was pinned before may be a version that another host has replaced since. */
+  GSList *pins = fs->is_shared ? qfs_former_end_locked(inode) : NULL;
+  if (fs->is_shared && inode->nlookup > 0) {
+    inode->kept = qfs_record_ref(last);
+    qfs_engine_pin(fs->engine, last->object);
+  }
+  if (inode->links != NULL) {
+    g_hash_table_iter_init(&iter, inode->links);
+    while (g_hash_table_iter_next(&iter, &name, NULL))
+      qfs_paths_forget_name_locked(fs, name, FALSE);
+  }
+  qfs_inode_clear_debts_locked(inode);
+  qfs_inode_unname_locked(fs, inode, NULL);
+  return g_slist_concat(pins, qfs_former_begin_locked(inode, last));
 }
 
 void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode) {

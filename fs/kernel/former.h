@@ -12,7 +12,7 @@
  *       change until the kernel forgets the inode. Without, OPEN and READ fail with ESTALE, at
  *       which open(2) looks the name up again, and never invent zeros.
  *
- *   O2. A handle that writes past the page cache, and an OPEN for one, goes on with the file that
+ *   O2. A handle that only writes, or appends, and an OPEN for one, goes on with the file that
  *       has the name now: `>>` into a log does not end when somebody puts the log. The kernel takes
  *       such a handle for one of the former inode: an open with O_TRUNC empties the pages of that
  *       one, and waits for its readers, too.
@@ -41,7 +41,10 @@ gboolean qfs_former_get_first_unlock(QfsCall *call, QfsInode *inode);
 void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode);
 /* After the change, whether it succeeded or not: without a key the inode goes on as `last` (NULL:
  * unknown). Returns what qfs_fs_drop_pins gets after unlocking. */
-GSList *qfs_former_begin_locked(QfsInode *inode, QfsRecord *last);
+GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last);
+/* `quorumfs put`, on whichever host, has replaced `last`: the inode goes on as that, and its names
+ * get another one. `last` may be NULL unless the store is shared. The result as above. */
+GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last);
 /* The kernel forgets it. The result as above. */
 GSList *qfs_former_end_locked(QfsInode *inode);
 
@@ -51,7 +54,7 @@ void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode);
  * extended attributes. FALSE: it can't be: the inode has its name still, or nothing is known of it,
  * or the size is to change of what somebody has open. */
 gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish, GBytes *xattrs);
-/* O2: for a call of a writer past the page cache whose inode is a former one. Lock held. FALSE:
+/* O2: for a call of such a writer whose inode is a former one. Lock held. FALSE:
  * held still, there is nothing to follow. TRUE: released; the call runs again with the inode that
  * has the name now, or fails with ESTALE. */
 gboolean qfs_former_follow_unlock(QfsCall *call);

@@ -46,6 +46,7 @@ typedef struct {
   gint64 attr_until_us, entry_until_us; /* the kernel may have its attributes, its name */
   gint64 restless_until_us;             /* a directory: the kernel is to keep none of its names */
   gboolean was_locked;
+  gboolean is_unseen; /* of a former inode: no answer has shown `record`, or anything newer, yet */
   /* moves.h */
   guint64 seen;    /* timestamp of the newest version that was seen at `key` */
   QfsRecord *last; /* V3; NULL: it is not removed, or it is kept */

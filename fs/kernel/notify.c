@@ -174,6 +174,13 @@ void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino) {
     fuse_lowlevel_notify_inval_inode(notify->fs->se, ino, -1, 0);
 }
 
+void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte) {
+  struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(1);
+  bytes.buf[0].mem = &byte;
+  if (!g_atomic_int_get(&notify->quiet))
+    fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)offset, &bytes, 0);
+}
+
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle) {
   post(&notify->names, gentle ? JOB_ENTRY_GENTLE : JOB_ENTRY, dir, name, NULL, NULL);
 }

@@ -23,12 +23,32 @@ typedef struct {
   guint64 mark;
   QfsNotifyThen then;
   gpointer data;
+  QfsRecord *version; /* P6; or NULL */
 } Drop;
+
+/* P6. Counting it as a fill first puts the drop of any later version behind it. */
+static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
+  gsize len;
+  const guint8 *tail = g_bytes_get_data(version->tail, &len);
+  g_mutex_lock(&fs->lock);
+  const guint64 newest = MAX(MAX(inode->shared.replaced, inode->shared.patched),
+                             inode->record != NULL ? inode->record->timestamp : 0);
+  const gboolean grows =
+      len > 0 && newest <= version->timestamp && !qfs_inode_is_truncated_locked(inode);
+  if (grows)
+    qfs_pages_fill_locked(inode);
+  g_mutex_unlock(&fs->lock);
+  if (grows)
+    qfs_notify_store(fs->notify, inode->ino, version->tail_offset + len - 1, tail[len - 1]);
+}
 
 static void dropped(gpointer data) {
   Drop *drop = data;
   QfsFs *fs = drop->fs;
   QfsInode *inode = drop->inode;
+  if (drop->version != NULL)
+    grow(fs, inode, drop->version);
+  qfs_record_unref(drop->version);
   g_mutex_lock(&fs->lock);
   inode->clean_fills = MAX(inode->clean_fills, drop->mark);
   GSList *woken = --inode->dropping == 0 ? qfs_inode_wake_locked(inode) : NULL;
@@ -40,11 +60,14 @@ static void dropped(gpointer data) {
   g_slice_free(Drop, drop);
 }
 
+static void drop_locked(Drop drop) {
+  drop.mark = qfs_inode_ref_locked(drop.inode)->fills;
+  drop.inode->dropping++;
+  qfs_notify_pages(drop.fs->notify, drop.inode->ino, dropped, g_slice_dup(Drop, &drop));
+}
+
 void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data) {
-  Drop *drop = g_slice_new(Drop);
-  *drop = (Drop){fs, qfs_inode_ref_locked(inode), inode->fills, then, data};
-  inode->dropping++;
-  qfs_notify_pages(fs->notify, inode->ino, dropped, drop);
+  drop_locked((Drop){.fs = fs, .inode = inode, .then = then, .data = data});
 }
 
 gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data) {
@@ -52,6 +75,10 @@ gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen the
     return FALSE;
   qfs_pages_drop_locked(fs, inode, then, data);
   return TRUE;
+}
+
+void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
+  drop_locked((Drop){.fs = fs, .inode = inode, .version = qfs_record_ref(version)});
 }
 
 gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode) {

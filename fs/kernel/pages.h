@@ -46,6 +46,10 @@
  *   P5. What was stored to a mapping is written back at any time: also between the answer to an
  *       open with O_TRUNC and the moment when the kernel cuts its pages. So that WRITE makes no
  *       file longer, and comes before a truncation that is still owed.
+ *   P6. A drop voids the answer to a GETATTR that waits for it, and sendfile(2) and mappings never
+ *       ask. So after another host's change the kernel gets the last byte of the new tail, which
+ *       raises its size. It finds a smaller size by a short READ. A version without a tail gets its
+ *       size by the next GETATTR.
  *
  * Threading: fs->lock, as named.
  */
@@ -69,6 +73,8 @@ gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen the
 /* As now, whether pages are known to be cached or not; what was stored to mappings is written back
  * first. */
 void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
+/* P6: another host has made `version`. Drops the pages, and tells its size. */
+void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
 /* The call is about to ask for another size; ends: it was answered. The result is to be run after
  * unlocking. */
 void qfs_pages_cut_begins_locked(QfsCall *call, guint64 size);

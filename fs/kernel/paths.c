@@ -22,6 +22,14 @@ QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentl
   return dir;
 }
 
+void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean gentle) {
+  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
+  if (dir == NULL)
+    return;
+  dir->changes++;
+  qfs_notify_attr(fs->notify, dir->ino);
+}
+
 static const char *key_of_directory_locked(guint64 number, gconstpointer fs) {
   const QfsInode *dir = qfs_paths_directory_locked(fs, number);
   return dir != NULL ? dir->key : NULL;

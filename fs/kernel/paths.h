@@ -15,6 +15,8 @@ QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number);
 QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key);
 /* The same, and the kernel is to drop that name (qfs_notify_entry). NULL: it has no such name. */
 QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentle);
+/* The same, and it forgets the listing and the attributes of the directory. */
+void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean gentle);
 
 /* The path of `key` from the mountpoint on, newly allocated; of directories that are not known the
  * number: "#12/a". Takes the lock. */

@@ -1,6 +1,8 @@
 /* mount_users.c - see mount_users.h. */
 #include "fs/mount/mount_users.h"
 
+#include "fs/mount/own_mount.h"
+
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -102,26 +104,19 @@ static char *use_of(const char *pid, guint minor) {
   return where != NULL ? where : mapped_file_in(pid, minor, &view);
 }
 
-/* Asks no daemon. */
-static gboolean is_on_device(const char *link, guint minor) {
-  struct statx st;
-  return statx(AT_FDCWD, link, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 &&
-         st.stx_dev_major == 0 && st.stx_dev_minor == minor;
-}
-
 /* As use_of, by the device alone: a detached mount is in nobody's list. */
 static char *use_of_device(const char *pid, guint minor) {
   static const char *const names[] = {"cwd", "root"};
   for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
     g_autofree char *link = g_build_filename("/proc", pid, names[i], NULL);
-    if (is_on_device(link, minor))
+    if (qfs_is_on_device(link, minor))
       return g_file_read_link(link, NULL);
   }
   g_autofree char *fds = g_build_filename("/proc", pid, "fd", NULL);
   g_autoptr(GDir) dir = g_dir_open(fds, 0, NULL);
   for (const char *fd; dir != NULL && (fd = g_dir_read_name(dir)) != NULL;) {
     g_autofree char *link = g_build_filename(fds, fd, NULL);
-    if (is_on_device(link, minor))
+    if (qfs_is_on_device(link, minor))
       return g_file_read_link(link, NULL);
   }
   return NULL;

@@ -159,7 +159,7 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
   else if (strcmp(name, "ephemeral") == 0)
     options->ephemeral = TRUE;
   else if (strcmp(name, "existing") == 0)
-    options->existing = TRUE;
+    options->engine.existing = TRUE;
   else if (strcmp(name, "faults") == 0)
     options->engine.faults = TRUE;
   else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
@@ -182,7 +182,7 @@ static gboolean is_known_otherwise(const char *item) {
 
 static gboolean is_of_embedded(const char *name) {
   static const char *const names[] = {"store", "nodes",     "replicas", "scrub_period",
-                                      "size",  "ephemeral", "existing", "faults"};
+                                      "size",  "ephemeral", "faults"};
   return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
 }
 
@@ -281,7 +281,7 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   if (options->of_etcd != NULL)
     return qfs_option_fail(error, "option %s needs engine=etcd", options->of_etcd);
   if (options->ephemeral) {
-    if (options->existing)
+    if (options->engine.existing)
       return qfs_option_fail(error, "options ephemeral and existing exclude each other");
     if (engine->store != NULL)
       return qfs_option_fail(error, "options ephemeral and store= exclude each other");

@@ -38,7 +38,6 @@ typedef struct {
   guint cached_names; /* 0: the default */
   gboolean ephemeral; /* `engine.store` is chosen, made and removed by who mounts */
   char *temporary;   /* the directory for an ephemeral store, if it is there already: temporary.h */
-  gboolean existing; /* the mount makes no store */
   gboolean is_brief; /* it is mounted for one command: the options are not remembered */
   gboolean is_new;   /* the mount makes the store: set by who looked */
   gboolean adopts_replicas;        /* engine.replicas is the store's, not given */

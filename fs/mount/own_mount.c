@@ -18,6 +18,12 @@ QfsOwnMount qfs_own_mount_at(const char *path, int device) {
   return (QfsOwnMount){.minor = qfs_mount_is_ours(mount) ? mount->minor : 0, .device = device};
 }
 
+gboolean qfs_is_on_device(const char *path, guint minor) {
+  struct statx st;
+  return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 &&
+         st.stx_dev_major == 0 && st.stx_dev_minor == minor;
+}
+
 /* The descriptor's number may belong to another file by now. */
 static gboolean is_connected(const QfsOwnMount *own) {
   struct pollfd poll_fd = {.fd = own->device};

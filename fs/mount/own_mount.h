@@ -21,6 +21,9 @@ typedef struct {
 /* What was mounted on `path` (absolute, symlinks resolved) a moment ago. */
 QfsOwnMount qfs_own_mount_at(const char *path, int device);
 
+/* Does `path`, a link in /proc, lead into the mount of this device number? Asks no daemon. */
+gboolean qfs_is_on_device(const char *path, guint minor);
+
 /* A descriptor of the mount's root; -1: another one or none is at `path`. Asks the daemon
  * nothing. */
 int qfs_own_mount_open(const QfsOwnMount *own, const char *path);

@@ -476,7 +476,8 @@ static void run_write(QfsCall *call) {
   if (qfs_call_settle_first_unlock(call, inode,
                                    is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
     return;
-  if (!handle->cached && qfs_former_follow_unlock(call))
+  const gboolean follows_name = handle->kind == QFS_HANDLE_WRITER || (handle->flags & O_APPEND);
+  if (follows_name && !call->fi.writepage && qfs_former_follow_unlock(call))
     return;
   if (inode->key == NULL) { /* the name is somebody else's */
     g_mutex_unlock(&fs->lock);

@@ -105,29 +105,6 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
 
 /* --- after: names are forgotten --- */
 
-/* The kernel forgets where the name leads, if it knows the directory: else it can't know that. */
-static void forget_name_locked(QfsFs *fs, const char *key, gboolean gentle) {
-  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
-  if (dir == NULL)
-    return;
-  dir->changes++;
-  qfs_notify_attr(fs->notify, dir->ino);
-}
-
-/* Another file has its names now. Who writes to it past the page cache follows them (former.h). */
-static GSList *replaced_locked(QfsFs *fs, QfsInode *inode, QfsRecord *last) {
-  GHashTableIter iter;
-  gpointer name;
-  if (inode->links != NULL) {
-    g_hash_table_iter_init(&iter, inode->links);
-    while (g_hash_table_iter_next(&iter, &name, NULL))
-      forget_name_locked(fs, name, FALSE);
-  }
-  qfs_inode_clear_debts_locked(inode);
-  qfs_inode_unname_locked(fs, inode, NULL);
-  return qfs_former_begin_locked(inode, last);
-}
-
 /* Is it the file that `quorumfs copy` gave another name? */
 static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
   return request != NULL && request->type == QFS_REQUEST_LINK && request->status == QFS_OK &&
@@ -153,13 +130,7 @@ static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsReques
   qfs_notify_attr(fs->notify, inode->ino);
   if (!stays || request->type != QFS_REQUEST_WRITE || !S_ISREG(inode->mode) || !inode->named)
     return NULL;
-  /* What was pinned before may be a version that another host has replaced since. */
-  GSList *pins = qfs_former_end_locked(inode);
-  if (inode->nlookup > 0) {
-    inode->kept = qfs_record_ref(last);
-    qfs_engine_pin(fs->engine, last->object);
-  }
-  return g_slist_concat(pins, replaced_locked(fs, inode, last));
+  return qfs_former_put_over_locked(fs, inode, last);
 }
 
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
@@ -172,7 +143,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (!own)
-    forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
+    qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
   if (fs->is_shared) {
     pins = changed_shared_locked(fs, key, request);
   } else if (inode != NULL && inode->pending) {
@@ -185,7 +156,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     inode->known = QFS_KNOWN_NOTHING;
     qfs_notify_attr(fs->notify, inode->ino);
   } else if (inode != NULL && S_ISREG(inode->mode)) {
-    pins = replaced_locked(fs, inode, request != NULL ? request->replaced : NULL);
+    pins = qfs_former_put_over_locked(fs, inode, request != NULL ? request->replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;
     inode->changes++;

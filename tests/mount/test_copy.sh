@@ -46,14 +46,14 @@ is "$(trees compare "$a" "$b")" "" "bytes, holes, links, attributes and timestam
 has "$(cat "$b/.quorumfs/events")" " wide/599" "watchers of the target are told the paths"
 is "$(copy --json "$a" "$b" | sed 's/"unchanged": [1-9][0-9]*/N/')" \
   '{"command": "copy", "copied": 0, "deleted": 0, N, "superseded": 0, "failed": 0, "bytes": 0}' "a second run sends nothing"
-has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deleted" "nor does the way back"
+has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "nor does the way back"
 has "$(script -qec "'$QUORUMFS' copy '$a' '$b'" /dev/null </dev/null)" $'\rcopy: 0 copied' "a terminal shows the progress"
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----
 there_and_back() { # OPTIONS of a new store in the middle
   is "$(copy -q "$b.store" "$1")" "" "a store's directory is copied to options"
-  has "/$(copy "$b.store" "$1")" "/0 copied (0 bytes), 0 deleted" "a second run sends nothing"
+  has "/$(copy "$b.store" "$1")" "/0 copied (0 bytes), 0 deletions" "a second run sends nothing"
   is "$(copy -q "$1" "$(options_of "$c")")" "" "and on to a third store"
   up "$c"
   is "$(trees compare "$a" "$c")" "" "which is the same as the first"
@@ -112,6 +112,11 @@ copy -q "$b" "$a"
 copy -q "$a" "$b" # a directory that returns has a new timestamp
 is "$(trees compare "$a" "$b" atime_ns blocks)" "" "after the way back both are the same"
 
+echo x >"$a/tried" && ln "$a/tried" "$a/tried-link" && echo x >"$a/tried-alone"
+for name in tried tried-alone; do "$QUORUMFS" delete -q -t 18000000000000000000 "$b/$name"; done
+is "$(copy "$a" "$b" | sed -n 's/: left out: the target has deleted it later//p' | sort | xargs)" \
+  "quorumfs: copy: tried quorumfs: copy: tried-alone" "files that the target deleted later are named"
+
 # ---- refusals ----
 fails_with 2 "the same store" "a store is not copied to itself" "$QUORUMFS" copy "$a" "$a/."
 fails_with 2 "name the mountpoint" "nor a part of one" "$QUORUMFS" copy "$a/wide" "$b"
@@ -121,6 +126,9 @@ fails_with 2 '"code": "usage"' "a wrong option, as JSON" "$QUORUMFS" copy --json
 is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "these have made nothing"
 fails_with 2 "on $b" "a mounted store is named by its mountpoint" "$QUORUMFS" copy "$a" "$b.store"
 fails_with 1 "target: No space left" "a full target stops the copy" "$QUORUMFS" copy "$a" "$(options_of "$work/small"),size=1M"
+head -c 9M /dev/urandom >"$a/nine"
+has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000")" "nine: target: File too large: without chunks=" \
+  "a file that etcd does not take is named, with the way out"
 fails_with 1 "Protocol error" "the daemon refuses what is no request" sh -c "exec <>'$a/.quorumfs/copy'; echo nonsense >&0; cat"
 down "$a" && down "$b" && rm -r "$a.store" "$b.store"
 up "$b" faults
@@ -151,7 +159,7 @@ kill -KILL "$copier"
 wait "$copier" 2>/dev/null
 delay 0
 is "$(head -c 100 "$b/long")" former "after kill -9 the target has the former value"
-is "$(copy "$a.store" "$b")" "1 copied (40.0 MiB), 0 deleted, 1 unchanged, 0 newer at the target, 0 failed" "the next run does the rest"
+is "$(copy "$a.store" "$b")" "1 copied (40.0 MiB), 0 deletions, 1 unchanged, 0 newer at the target, 0 failed" "the next run does the rest"
 up "$a"
 is "$(trees compare "$a" "$b")" "" "and all is there"
 rm "$a/long"

@@ -15,7 +15,8 @@ gateway=s3+http://$etcd_host:23798
 chunks=chunks=$gateway/bucket/a/folder
 signed=$chunks,chunks_region=eu-test-1,chunks_key_file=$work/key
 
-mount_is_refused "$etcd,$signed,chunks=s3+$s3_url" certificate "an untrusted certificate"
+mount_is_refused "$etcd,$signed,chunks=s3+$s3_url" chunks_cacert= "an untrusted certificate"
+mount_is_refused "$etcd,$signed,chunks=s3+${s3_url/https/http},timeout=5000" s3+https "http:// to TLS"
 kill_s3 && start_s3 || exit 1
 s3_options=
 mount_is_refused "$etcd,$chunks" "chunks_key_file=" "no keys"

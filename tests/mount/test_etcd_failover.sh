@@ -91,6 +91,7 @@ restore() {
 gives_up() { # WHAT
   within 60 host_shows a '.last_fault | contains("wiped or restored")'
   is $? 0 "status tells that etcd was $1"
+  has "$("$QUORUMFS" status "$work/a")" "To mend: unmount, and mount again" "and what to do"
   passes "the cache is not served" not cat "$work/a/key"
   passes "writes fail" not mkdir "$work/a/new"
   has "$(cat "$work/a/.quorumfs/last-error")" "mount again" "last-error has the way out"

@@ -31,7 +31,11 @@ is_shared 4 "a new watch gets a valid token"
 
 etcd_ctl user revoke-role alice files >/dev/null
 mount_is_refused "$(etcd_options),timeout=30000" "no right" "a user without a role"
+blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd refuses this host.*no right'; }
+within 60 blames_rights
+is $? 0 "a mount that loses its right says so, and does not blame the network"
 etcd_ctl user grant-role alice files >/dev/null
+within 60 host_shows a .quorum && within 60 host_shows b .quorum
 is_shared 5 "the mounts go on when the role is back"
 is "$({ shown_by_host a && shown_by_host b; } | grep -c secret-of)" 0 "the password is shown nowhere"
 unmount_host b

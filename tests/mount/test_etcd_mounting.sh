@@ -9,11 +9,13 @@ note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
 fails_with 2 "endpoints=" "no endpoints" "$QUORUMFS" mount -c -o engine=etcd "$work/none"
 fails_with 2 "does not apply" "nodes" "$QUORUMFS" mount -c -o "$options,nodes=3" "$work/none"
+fails_with 2 "there is no store" "existing" "$QUORUMFS" mount -c -o "$options,existing" "$work/none"
+fails_with 2 "there is no store" "a copy from no store" "$QUORUMFS" copy "$options" "store=$work/none"
 passes "make no mountpoint" test ! -e "$work/none"
 
 said=$(cd "$work" && "$QUORUMFS" mount -o "$options,password_file=password" "$mnt" 2>&1)
 note_daemon
-has "$said" "store in /quorumfs of etcd $etcd_endpoints" "mount names the store"
+has "$said" "new store in /quorumfs of etcd $etcd_endpoints" "mount names the store"
 is "$(sed -n 's/^warning: //p' <<<"$said")" "$(jq -r '.warning // ""' "$mnt/.quorumfs/status.json")" \
   "and shows the warning about etcd's version"
 passes "the mount table has etcd and noatime" grep -q "^etcd $mnt fuse.quorumfs .*noatime" /proc/mounts
@@ -24,7 +26,7 @@ fails_with 2 "already mounted" "is not for another prefix" \
 
 mkdir "$work/tmp"
 # shellcheck disable=SC2016
-is "$(TMPDIR=$work/tmp "$QUORUMFS" with -o "$options" sh -c 'cd $QUORUMFS; cat colour; echo x >new')" \
+is "$(TMPDIR=$work/tmp "$QUORUMFS" with -o "$options,existing" sh -c 'cd $QUORUMFS; cat colour; echo x >new')" \
   blue "with mounts the store a second time"
 is "$(cat "$mnt/new" && ls -A "$work/tmp")" x "and removes its mountpoint, but no files"
 

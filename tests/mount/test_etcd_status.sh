@@ -66,11 +66,20 @@ start_s3
 passes "which returns" within 60 cp "$work/long" "$work/hasty/long"
 comes_to 0 HEALTHY "$work/hasty"
 
-fails_with 1 "chunks=" "put of too much names the option" \
-  "$QUORUMFS" put "$small/long" - < <(head -c 9M /dev/urandom)
+etcd_endpoints=$(member_url 1) mount_host lonely compact=0 || exit 1
+comes_to 0 "the cluster has 3 members, and this mount can use only the 1 in" "$work/lonely"
+is "$(json '.warning // "" | contains("members")')" false "a mount that knows all is not warned"
+unmount_host lonely
+
+fails_with 1 "long: File too large (a file stores 8 MiB at most, unless" "put of too much says why" \
+  "$QUORUMFS" put "$small/long" - < <(head -c 20M /dev/urandom)
 fails_with 1 "File too large" "write(2) fails with EFBIG" \
   dd if=/dev/urandom of="$small/written" bs=1M count=9 status=none
 passes "and last-error names the option" grep -q "'written'.*chunks=" "$small/.quorumfs/last-error"
+mount_host large prefix=/small,compact=0 && cp "$work/long" "$work/large/late" || exit 1
+fails_with 1 "Input/output error" "another host has added an object store" cp "$small/late" /dev/null
+comes_to 2 "mount with the chunks= of the other hosts" "$small"
+unmount_host large
 unmount_host small
 etcd_ctl del --prefix /small/ >/dev/null
 
@@ -89,6 +98,7 @@ comes_to 1 "DEGRADED: 1 of 3 etcd members does not serve"
 is "$(metric 'etcd_member_up{.*:23791"}')" 0 "the metrics say which"
 kill_member 2
 comes_to 2 "CANNOT WRITE"
+comes_to 2 "let the member at $(member_url 3), which runs, reach the others"
 fails_with 1 "etcd" "put says who is missing" "$QUORUMFS" put "$work/hasty/colour" x
 passes "umount needs no etcd" "$QUORUMFS" umount "$work/hasty"
 start_member 1

@@ -104,6 +104,7 @@ has "$(cat "$b/.quorumfs/last-error")" "is damaged" "last-error says so"
 rm "${piece%_object}"_*
 fails_with 1 "Input/output error" "so is a missing one" cp "$b/rots" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error says that, too"
+has "$("$QUORUMFS" status "$b")" "DEGRADED: pieces of long values were missing" "and so does status"
 echo fine >"$b/rots"
 is "$(cat "$a/rots")" fine "such a value can be replaced"
 unmount_host a

@@ -13,10 +13,11 @@ fill() { # DIRECTORY: to the last block
   dd if=/dev/zero of="$1/ballast2" bs=1K status=none 2>/dev/null
   sync -f "$1"
 }
+# New names each time: a node gives its spare space back to a full disk, and can overwrite in that for ever.
 write_until_failed() { # NODE: renames, too, so that a start finds what it has to complete
-  local i
-  for i in {1..20}; do
-    cp "$work/value" "$mnt/file$i.new" && mv "$mnt/file$i.new" "$mnt/file$i" || return 1
+  local file
+  for file in "$mnt/$(now_ms)-"{1..20}; do
+    cp "$work/value" "$file.new" && mv "$file.new" "$file" || return 1
   done
   is_failed "$1"
 }

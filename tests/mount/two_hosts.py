@@ -144,6 +144,76 @@ def descriptors(a, b):
 
 
 @case
+def sent_files(a, b):
+    """sendfile(2) sends what was appended and replaced: after fstat(2), and soon without it"""
+    def sent(file):
+        with open(os.memfd_create("sent"), "rb") as copy:
+            os.sendfile(copy.fileno(), file.fileno(), 0, 99)
+            return os.pread(copy.fileno(), 99, 0)
+    for asks in (True, False):
+        (a / "f").write_bytes(b"")
+        with raw(b / "f") as file:
+            for change, data in ((append, b"one"), (append, b"two"), (pathlib.Path.write_bytes, b"threefour"),
+                                 (pathlib.Path.write_bytes, b"five")):
+                change(a / "f", data)
+                expected, deadline = (a / "f").read_bytes(), time.monotonic() + 60
+                if asks:
+                    os.fstat(file.fileno())
+                while not asks and sent(file) != expected and time.monotonic() < deadline:
+                    time.sleep(0.01)
+                same(sent(file), expected)
+
+
+@case
+def cached_readers(a, b):
+    """a reader of the page cache sees appends, also when its file has left the directory of its lease"""
+    for i in range(10):
+        (a / "f").write_bytes(b"0")
+        (a / str(i)).mkdir()
+        warm((b / "f").read_bytes)
+        with raw(b / "f") as reader, raw(a / "f", "ab") as writer:
+            os.pread(reader.fileno(), 99, 0)
+            (a / "f").rename(a / str(i) / "f") if i % 2 else (a / "f").unlink()
+            for value in (b"01", b"012", b"0123"):
+                writer.write(value[-1:])
+                same(os.pread(reader.fileno(), 99, 0), value)
+
+
+@case
+def put_over_readers(a, b):
+    """after a put readers and mappings keep the old value wherever they read, and appends go to the new one"""
+    for old, new in ((b"old" * 3000, b"n"), (os.urandom(300000), os.urandom(400000))):
+        put(a / "f", old)
+        warm((b / "f").read_bytes)
+        with raw(b / "f") as reader, raw(b / "f", "r+b") as both, raw(b / "f", "ab") as log, \
+                mmap.mmap(reader.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as mapped:
+            same(os.pread(reader.fileno(), 9, len(old) - 9), old[-9:])
+            append(a / "f", b"+")
+            put(a / "f", new)
+            same((b / "f").read_bytes(), new)
+            same((os.pread(reader.fileno(), 1 << 20, 1), mapped[:]), (old[1:] + b"+", old))
+            same(outcome(both.write, b"lost"), "ESTALE")
+            log.write(b"!")
+        same(((a / "f").read_bytes(), (b / "f").read_bytes()), (new + b"!", new + b"!"))
+
+
+@case
+def whole_puts(a, b):
+    """beside puts a reader that seeks gets one value, and none that is older than it saw before"""
+    put(a / "f", b"%04d" % 0 * 100)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(lambda: [put(a / "f", b"%04d" % i * 100) for i in range(1, 25)])
+        seen = b""
+        while not writer.done():
+            with raw(b / "f") as file:
+                last, first = os.pread(file.fileno(), 4, 396), os.pread(file.fileno(), 4, 0)
+            same((first, first >= seen), (last, True))
+            seen = first
+        writer.result()
+    same((b / "f").read_bytes()[:4], b"0024")
+
+
+@case
 def empty_files(a, b):
     """a file that is made or emptied without a write is so when close(2) has returned"""
     subprocess.run(["bash", "-ec", """for i in {1..10}; do
@@ -153,6 +223,19 @@ def empty_files(a, b):
     closed_by_exec = "import os, sys; f = open(sys.argv[1], 'w'); os.execvp('true', ['true'])"
     subprocess.run([sys.executable, "-Sc", closed_by_exec, a / "1"], check=True)
     same((b / "1").read_bytes(), b"")
+
+
+@case
+def emptied_beside_writers(a, b):
+    """close(2) stores a truncation, whichever other descriptors the process has"""
+    for top, flags, written in ((b, os.O_APPEND, b""), (b, 0, b""), (a, os.O_APPEND, b""), (a, 0, b"x")):
+        for _ in range(10):
+            (a / "f").write_bytes(b"old")
+            with open(os.open(top / "f", os.O_WRONLY | flags), "wb", 0) as other, raw(b / "f", "ab") as log:
+                other.write(written)
+                raw(a / "f", "wb").close()
+                log.write(b"new")
+            same(((a / "f").read_bytes(), (b / "f").read_bytes()), (b"new", b"new"))
 
 
 @case

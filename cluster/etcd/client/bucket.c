@@ -148,6 +148,20 @@ static void take_error(Job *job, const HttpResult *result) {
   }
 }
 
+static void take_no_response(Job *job, const HttpResult *result) {
+  const gboolean is_untrusted =
+      result->code == CURLE_PEER_FAILED_VERIFICATION || result->code == CURLE_SSL_CACERT_BADFILE;
+  const gboolean may_want_tls = result->code == CURLE_GOT_NOTHING &&
+                                job->bucket->succeeded_us == 0 &&
+                                g_str_has_prefix(job->bucket->account->url, "http:");
+  g_autofree char *fault = g_strconcat(result->fault,
+                                       is_untrusted   ? " (see chunks_cacert=)"
+                                       : may_want_tls ? " (it may want s3+https://)"
+                                                      : "",
+                                       NULL);
+  fail(job, is_untrusted ? ETCD_REFUSED : ETCD_UNKNOWN, fault);
+}
+
 /* Requests that have waited for the timeout share the fate of those that were tried. */
 static void fail_overdue(Bucket *bucket, Lane *lane) {
   const gint64 limit_us = qfs_boottime_us() - bucket->timeout_us;
@@ -163,10 +177,8 @@ static void on_response(const HttpResult *result, gpointer data) {
   Lane *lane = lane_of(job);
   const gboolean is_ok = result->status / 100 == 2;
   job->transfer = NULL;
-  if (result->code == CURLE_PEER_FAILED_VERIFICATION || result->code == CURLE_SSL_CACERT_BADFILE)
-    fail(job, ETCD_REFUSED, result->fault);
-  else if (result->code != CURLE_OK)
-    fail(job, ETCD_UNKNOWN, result->fault);
+  if (result->code != CURLE_OK)
+    take_no_response(job, result);
   else if (job->request.verb == S3_GET && (is_ok || result->status == 416))
     take_data(job, result);
   else if (!is_ok)

@@ -113,6 +113,11 @@ static void on_result(const GrpcResult *result, gpointer data) {
   call->sent = NULL;
   if (call->kind == COMPACT)
     call->calls->may_not_compact = rpc_is_denied(result);
+  else if (rpc_is_denied(result))
+    member_doubt_rights(call->member);
+  if (call->kind == WRITING_TXN || call->kind == GRANT)
+    member_note_space(call->member,
+                      result->code != GRPC_OK && rpc_outcome(result) == ETCD_NO_SPACE);
   if (result->code != GRPC_OK)
     fail(call, rpc_outcome(result), result->reason);
   else if (call->kind <= WRITING_TXN)
@@ -218,13 +223,10 @@ void calls_status(const Calls *calls, QfsSharedStatus *status) {
   status->requests = calls->requests;
   status->read_us = calls->read_us;
   status->write_us = calls->write_us;
-  if (calls->may_not_compact) {
-    g_autofree char *other = status->warning;
-    status->warning = g_strjoin("; ",
-                                "etcd does not let this user compact its history: start etcd with "
-                                "--auto-compaction-retention=5m, and mount with compact=0",
-                                other, NULL);
-  }
+  if (calls->may_not_compact)
+    qfs_shared_status_warn(status,
+                           "etcd does not let this user compact its history: start etcd with "
+                           "--auto-compaction-retention=5m, and mount with compact=0");
 }
 
 void calls_abort(Calls *calls) {

@@ -212,8 +212,9 @@ static void lose_connection(GrpcChannel *channel, const GError *error) {
   if (channel->received > 0)
     grpc_channel_close(channel, error != NULL ? error->message : "it closed the connection");
   else if (G_IS_TLS_CONNECTION(channel->stream))
-    grpc_channel_close(channel, "it closed the new connection: it may want a client certificate "
-                                "that it trusts (see cert= and key=)");
+    grpc_channel_close(channel,
+                       "it closed the new connection: it may want a client certificate "
+                       "that it trusts, with the key of that certificate (see cert= and key=)");
   else
     grpc_channel_close(channel, "it closed the new connection: it may want https://");
 }

@@ -6,6 +6,7 @@
 #define PROBE_US G_USEC_PER_SEC
 #define HURRIED_PROBE_US 90000
 #define METRICS_US (10 * G_USEC_PER_SEC)
+#define QUESTION_US (30 * G_USEC_PER_SEC)
 /* A member is left when it is silent for so long while the others answer so many probes. Load on
  * this machine or on the network delays all members alike. */
 #define SILENT_MS 1000
@@ -63,6 +64,42 @@ static void ask_metrics(Member *member) {
   member->metrics = http_start(member->shared->http, easy, NULL, on_metrics, member);
 }
 
+/* ---- the cluster: its size, and its alarms where the status is hidden ---- */
+
+static void ask(Member *member, MemberQuestion *question, const char *method, GrpcFunc func) {
+  if (question->call != NULL || qfs_boottime_us() < question->due_us)
+    return;
+  g_autoptr(GBytes) empty = g_bytes_new(NULL, 0);
+  question->due_us = qfs_boottime_us() + QUESTION_US;
+  question->call = login_call(member->login, &(GrpcRequest){method, empty, FALSE, func, member});
+}
+
+static void on_member_list(const GrpcResult *result, gpointer data) {
+  Member *member = data;
+  RPC_AUTO Pb__MemberListResponse *list = rpc_unpack(&pb__member_list_response__descriptor, result);
+  member->listing.call = NULL;
+  member->voters = 0;
+  for (gsize i = 0; list != NULL && i < list->n_members; i++)
+    member->voters += !list->members[i]->is_learner;
+}
+
+static void on_alarms(const GrpcResult *result, gpointer data) {
+  Member *member = data;
+  RPC_AUTO Pb__AlarmResponse *list = rpc_unpack(&pb__alarm_response__descriptor, result);
+  member->alarms.call = NULL;
+  if (list == NULL)
+    return;
+  member->is_full = FALSE;
+  for (gsize i = 0; i < list->n_alarms; i++)
+    member->is_full |= list->alarms[i]->type == PB__ALARM__TYPE__NOSPACE;
+}
+
+static void ask_about_cluster(Member *member) {
+  ask(member, &member->listing, ETCD_METHOD("Cluster/MemberList"), on_member_list);
+  if (member->hides_status)
+    ask(member, &member->alarms, ETCD_METHOD("Maintenance/Alarm"), on_alarms);
+}
+
 /* ---- probes ---- */
 
 static void conclude(Member *member, MemberState state, const char *fault) {
@@ -71,15 +108,18 @@ static void conclude(Member *member, MemberState state, const char *fault) {
   member->state = state;
   g_free(member->fault);
   member->fault = g_strdup(fault);
-  if (state == MEMBER_UP)
+  if (state == MEMBER_UP) {
     member->answer_us = qfs_boottime_us() - member->probed_us;
+    ask_about_cluster(member);
+  }
   member->shared->on_probed(state == MEMBER_UP, member->shared->user_data);
 }
 
 static void conclude_failure(Member *member, const GrpcResult *result) {
   if (rpc_is_denied(result)) {
     g_autofree char *fault = g_strdup_printf(
-        "permission denied: the user has no right to the prefix %s", member->shared->prefix);
+        "permission denied: the user that %s names is unknown, or has no right to the prefix %s",
+        member->shared->password != NULL ? "user=" : "cert=", member->shared->prefix);
     conclude(member, MEMBER_DENIES, fault);
   } else if (strstr(result->reason, "authentication failed") != NULL) {
     conclude(member, MEMBER_DENIES, "wrong user name or password");
@@ -208,6 +248,15 @@ void member_tick(Member *member, guint tick_ms, gboolean hurry) {
   member->received = received;
 }
 
+void member_doubt_rights(Member *member) {
+  member->is_verified = FALSE;
+}
+
+void member_note_space(Member *member, gboolean is_full) {
+  if (member->hides_status && is_full != member->is_full)
+    member->alarms.due_us = member->metrics_due_us = 0;
+}
+
 void member_overtake(Member *member) {
   if (member->probe != NULL)
     member->overtaken++;
@@ -238,6 +287,8 @@ Member *member_new(MemberShared *shared, const char *endpoint, GError **error) {
 
 void member_free(Member *member) {
   g_clear_pointer(&member->probe, login_cancel);
+  g_clear_pointer(&member->listing.call, login_cancel);
+  g_clear_pointer(&member->alarms.call, login_cancel);
   g_clear_pointer(&member->metrics, http_cancel);
   login_free(member->login);
   grpc_channel_free(member->channel);

@@ -34,6 +34,12 @@ typedef enum {
   MEMBER_STRANGER, /* that was so twice */
 } MemberState;
 
+/* What is asked now and then, beside the probes. */
+typedef struct {
+  LoginCall *call; /* NULL: none is under way */
+  gint64 due_us;
+} MemberQuestion;
+
 /* Other files only read it. */
 typedef struct {
   MemberShared *shared;
@@ -54,10 +60,12 @@ typedef struct {
   guint overtaken; /* probes that other members have answered in that time */
   HttpTransfer *metrics;
   gint64 metrics_due_us;
+  MemberQuestion listing, alarms;
 
   guint64 term, answer_us;
   gboolean is_leader, is_full;
   char *version;
+  guint voters; /* members of its cluster, without learners; 0: not known */
   guint64 db_bytes, db_used_bytes, quota_bytes;
 } Member;
 
@@ -66,6 +74,10 @@ Member *member_new(MemberShared *shared, const char *endpoint, GError **error);
 void member_free(Member *member);
 /* `hurry`: something seems wrong with the cluster, so probe often. */
 void member_tick(Member *member, guint tick_ms, gboolean hurry);
+/* It has denied a request. The next probe finds out whether the store can still be read. */
+void member_doubt_rights(Member *member);
+/* A write has found etcd full, or not. If that is news, the next probe checks it. */
+void member_note_space(Member *member, gboolean is_full);
 /* Another member has answered a probe. */
 void member_overtake(Member *member);
 /* Why requests should not go to it; NULL: they may. */

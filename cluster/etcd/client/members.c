@@ -127,13 +127,17 @@ void members_status(const Members *members, QfsEngineStatus *status) {
                                  .fault = g_strdup(member_fault(member)),
                                  .is_leader = usable && member->is_leader,
                                  .is_in_use = usable && member == members->chosen,
+                                 .lacks_leader = member->state == MEMBER_DOWN &&
+                                                 strstr(member->fault, "no leader") != NULL,
+                                 .denies = member->state == MEMBER_DENIES,
                                  .answer_us = member->answer_us};
     g_array_append_val(shared->members, one);
     has_usable |= usable;
     if (shared->warning == NULL && has_known_bugs(member->version))
-      shared->warning = g_strdup_printf("etcd %s can answer with stale data after a member was "
-                                        "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
-                                        member->version);
+      qfs_shared_status_warn(shared,
+                             "etcd %s can answer with stale data after a member was "
+                             "paused (etcd issue 20418): use at least 3.5.28 or 3.6.9",
+                             member->version);
   }
   if (members->chosen != NULL) {
     shared->db_bytes = members->chosen->db_bytes;
@@ -141,6 +145,11 @@ void members_status(const Members *members, QfsEngineStatus *status) {
     shared->quota_bytes = members->chosen->quota_bytes;
     shared->is_full = members->chosen->is_full;
   }
+  if (members->chosen != NULL && members->chosen->voters > members->all->len)
+    qfs_shared_status_warn(
+        shared, "the cluster has %u members, and this mount can use only the %u in endpoints=",
+        members->chosen->voters, members->all->len);
+  shared->is_lost = members->loss != NULL;
   shared->failovers = members->failovers;
   /* A usable member that has not answered for long means that this process was paused. */
   const gint64 unanswered_ms = (qfs_boottime_us() - members->answered_us) / 1000;

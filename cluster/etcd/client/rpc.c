@@ -171,7 +171,8 @@ gboolean rpc_add_range(GPtrArray *ranges, const char *prefix, const Pb__RangeRes
 /* Some services give the errors of etcd's auth package no code of their own. */
 gboolean rpc_is_denied(const GrpcResult *result) {
   return result->code == GRPC_PERMISSION_DENIED ||
-         strstr(result->reason, "auth: permission denied");
+         strstr(result->reason, "auth: permission denied") ||
+         strstr(result->reason, "user name not found");
 }
 
 gboolean rpc_wants_login(const GrpcResult *result) {

@@ -1,15 +1,21 @@
 /* announce.c - see announce.h.
  *
- * A note is: whether the value was replaced; the number of directories; key and record of each;
+ * A note is: the QfsForeignKind; the number of directories; key and record of each;
  * then, to its end, kind, key and former key of each event.
  */
 #include "cluster/etcd/coherence/announce.h"
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/etcd/protocol/codec.h"
 
+static QfsForeignKind kind_of(const QfsRequest *request) {
+  if (!qfs_is_replacing_write(request))
+    return QFS_FOREIGN_IN_PLACE;
+  return request->flags & QFS_WRITE_PUT ? QFS_FOREIGN_PUT : QFS_FOREIGN_REPLACED;
+}
+
 GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
   GByteArray *out = g_byte_array_new();
-  etcd_write_number(out, qfs_is_replacing_write(decision->request));
+  etcd_write_number(out, kind_of(decision->request));
   etcd_write_number(out, directories->len);
   for (guint i = 0; i < directories->len; i++) {
     const QfsRecord *directory = directories->pdata[i];
@@ -52,13 +58,13 @@ void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GByt
   g_autoptr(GArray) writes = g_array_new(FALSE, FALSE, sizeof(QfsForeignWrite));
   g_array_set_clear_func(writes, write_clear);
   EtcdReader in = note != NULL ? etcd_reader(note) : (EtcdReader){0};
-  const gboolean replaces = etcd_read_number(&in) != 0;
+  const QfsForeignKind kind = (QfsForeignKind)etcd_read_number(&in);
   gboolean is_known = events != NULL;
   for (guint i = 0; is_known && i < events->len; i++) {
     const EtcdRow *event = &g_array_index(events, EtcdRow, i);
     if (!g_str_has_prefix(event->key, ETCD_ENTRIES))
       continue;
-    QfsForeignWrite write = {.replaces = replaces};
+    QfsForeignWrite write = {.kind = kind};
     is_known = read_write(events, event, &write);
     g_array_append_val(writes, write);
   }

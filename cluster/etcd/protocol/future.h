@@ -21,8 +21,11 @@ typedef struct {
   EtcdEnv *env;
   void (*wake)(gpointer user_data); /* runs all steps */
   gpointer user_data;
-  gint64 revision;  /* the newest that a reply told */
-  char *last_fault; /* QfsSharedStatus */
+  gint64 revision; /* the newest that a reply told */
+  /* QfsSharedStatus */
+  char *last_fault;
+  gboolean lacks_bucket;
+  gint64 damage_told_until_us;
 } EtcdIo;
 
 typedef struct {

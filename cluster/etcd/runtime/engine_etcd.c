@@ -31,6 +31,7 @@ typedef struct {
   Network *network;
   EtcdHost *host;
   char *uuid;
+  gboolean is_new;
   GHashTable *dones;        /* QfsRequest at the host -> the user's `done` */
   gint64 close_deadline_us; /* 0: the engine is not closing */
 
@@ -153,6 +154,7 @@ static QfsEngineStatus *status_locked(Runtime *runtime) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   status->shared = qfs_shared_status_new();
   g_strlcpy(status->store, runtime->uuid, sizeof status->store);
+  status->shared->is_new = runtime->is_new;
   etcd_host_status(runtime->host, status);
   network_status(runtime->network, status);
   return status;
@@ -182,7 +184,7 @@ static gboolean start(Runtime *runtime, GError **error) {
     g_set_error_literal(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG, failure->message);
     return FALSE;
   }
-  runtime->uuid = etcd_open_store(runtime->network, error);
+  runtime->uuid = etcd_open_store(runtime->network, &runtime->is_new, error);
   return runtime->uuid != NULL && join_store(runtime, error);
 }
 

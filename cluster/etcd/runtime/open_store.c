@@ -12,6 +12,7 @@ typedef struct {
   Network *network;
   const char *prefix;
   gint64 patience_us;
+  gboolean is_new; /* there was no store */
   /* the last reply */
   gboolean has_reply;
   EtcdOutcome outcome;
@@ -29,7 +30,8 @@ gint64 etcd_open_patience_us(const QfsEngineConfig *config) {
 static gboolean has_open_question(const Members *members) {
   for (guint i = 0; i < members->all->len; i++) {
     const Member *member = members->all->pdata[i];
-    if (member->state == MEMBER_NEW || member->metrics != NULL)
+    if (member->state == MEMBER_NEW || member->metrics != NULL || member->listing.call != NULL ||
+        member->alarms.call != NULL)
       return TRUE;
   }
   return FALSE;
@@ -157,6 +159,14 @@ static gboolean read_store(Opening *opening, GError **error) {
   return run(opening, txn, error) && check_format(opening, error);
 }
 
+static gboolean find_store(Opening *opening, const QfsEngineConfig *config, GError **error) {
+  if (!read_store(opening, error))
+    return FALSE;
+  opening->is_new = opening->format == NULL;
+  return !opening->is_new || !config->existing ||
+         REFUSE(error, "there is no store at the prefix %s of this etcd", opening->prefix);
+}
+
 /* Sets `key` if [first, end) is empty. Of several mounts one wins, and all read its value. */
 static gboolean claim(Opening *opening, const char *key, const char *value, const char *first,
                       const char *end, GError **error) {
@@ -189,8 +199,8 @@ static gboolean await_bucket(Opening *opening, GError **error) {
   if (opening->outcome == ETCD_NOT_FOUND)
     return REFUSE(error,
                   "the store at %s keeps its long values in another bucket or folder: give the "
-                  "same chunks= as on the other hosts",
-                  opening->prefix);
+                  "same chunks= as on the other hosts; if it is, put back the object marker-%s",
+                  opening->prefix, opening->bucket_id);
   return REFUSE(error, "cannot use %s", opening->reason);
 }
 
@@ -234,16 +244,17 @@ static gboolean open_without_bucket(Opening *opening, GError **error) {
   return TRUE;
 }
 
-char *etcd_open_store(Network *network, GError **error) {
+char *etcd_open_store(Network *network, gboolean *out_is_new, GError **error) {
   MemberShared *shared = &network->members->shared;
   Opening opening = {.network = network,
                      .prefix = shared->prefix,
                      .patience_us = etcd_open_patience_us(shared->config)};
   char *uuid = NULL;
-  if (reach_cluster(&opening, error) && read_store(&opening, error) &&
+  if (reach_cluster(&opening, error) && find_store(&opening, shared->config, error) &&
       check_right_to_write(&opening, error) &&
       (network->bucket != NULL ? open_with_bucket : open_without_bucket)(&opening, error)) {
     uuid = g_strdup(opening.format + strlen(FORMAT_HEAD));
+    *out_is_new = opening.is_new;
     shared->format = g_bytes_new(opening.format, strlen(opening.format));
     if (network->bucket != NULL)
       bucket_enter(network->bucket, uuid);

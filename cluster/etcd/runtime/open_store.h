@@ -15,4 +15,4 @@ gint64 etcd_open_patience_us(const QfsEngineConfig *config);
 
 /* Returns the store's UUID. Checks endpoints, login, rights and bucket before it writes to etcd.
  * Runs the main loop, which must tick the network. Errors are one line. */
-char *etcd_open_store(Network *network, GError **error);
+char *etcd_open_store(Network *network, gboolean *out_is_new, GError **error);

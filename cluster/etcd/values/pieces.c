@@ -11,7 +11,7 @@ static gboolean for_bucket(EtcdIo *io, EtcdFuture **out) {
   if (etcd_has_bucket(io))
     return TRUE;
   etcd_note_fault(io, "another host keeps long values in an object store: mount with chunks=");
-  future->is_done = TRUE;
+  io->lacks_bucket = future->is_done = TRUE;
   future->done_us = future->sent_us;
   future->reply.outcome = ETCD_REFUSED;
   return FALSE;

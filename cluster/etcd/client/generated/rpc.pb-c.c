@@ -907,6 +907,186 @@ void   pb__status_response__free_unpacked
   assert(message->base.descriptor == &pb__status_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   pb__cluster_member__init
+                     (Pb__ClusterMember         *message)
+{
+  static const Pb__ClusterMember init_value = PB__CLUSTER_MEMBER__INIT;
+  *message = init_value;
+}
+size_t pb__cluster_member__get_packed_size
+                     (const Pb__ClusterMember *message)
+{
+  assert(message->base.descriptor == &pb__cluster_member__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t pb__cluster_member__pack
+                     (const Pb__ClusterMember *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &pb__cluster_member__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t pb__cluster_member__pack_to_buffer
+                     (const Pb__ClusterMember *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &pb__cluster_member__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Pb__ClusterMember *
+       pb__cluster_member__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Pb__ClusterMember *)
+     protobuf_c_message_unpack (&pb__cluster_member__descriptor,
+                                allocator, len, data);
+}
+void   pb__cluster_member__free_unpacked
+                     (Pb__ClusterMember *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &pb__cluster_member__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   pb__member_list_response__init
+                     (Pb__MemberListResponse         *message)
+{
+  static const Pb__MemberListResponse init_value = PB__MEMBER_LIST_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t pb__member_list_response__get_packed_size
+                     (const Pb__MemberListResponse *message)
+{
+  assert(message->base.descriptor == &pb__member_list_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t pb__member_list_response__pack
+                     (const Pb__MemberListResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &pb__member_list_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t pb__member_list_response__pack_to_buffer
+                     (const Pb__MemberListResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &pb__member_list_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Pb__MemberListResponse *
+       pb__member_list_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Pb__MemberListResponse *)
+     protobuf_c_message_unpack (&pb__member_list_response__descriptor,
+                                allocator, len, data);
+}
+void   pb__member_list_response__free_unpacked
+                     (Pb__MemberListResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &pb__member_list_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   pb__alarm__init
+                     (Pb__Alarm         *message)
+{
+  static const Pb__Alarm init_value = PB__ALARM__INIT;
+  *message = init_value;
+}
+size_t pb__alarm__get_packed_size
+                     (const Pb__Alarm *message)
+{
+  assert(message->base.descriptor == &pb__alarm__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t pb__alarm__pack
+                     (const Pb__Alarm *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &pb__alarm__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t pb__alarm__pack_to_buffer
+                     (const Pb__Alarm *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &pb__alarm__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Pb__Alarm *
+       pb__alarm__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Pb__Alarm *)
+     protobuf_c_message_unpack (&pb__alarm__descriptor,
+                                allocator, len, data);
+}
+void   pb__alarm__free_unpacked
+                     (Pb__Alarm *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &pb__alarm__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   pb__alarm_response__init
+                     (Pb__AlarmResponse         *message)
+{
+  static const Pb__AlarmResponse init_value = PB__ALARM_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t pb__alarm_response__get_packed_size
+                     (const Pb__AlarmResponse *message)
+{
+  assert(message->base.descriptor == &pb__alarm_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t pb__alarm_response__pack
+                     (const Pb__AlarmResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &pb__alarm_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t pb__alarm_response__pack_to_buffer
+                     (const Pb__AlarmResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &pb__alarm_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Pb__AlarmResponse *
+       pb__alarm_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Pb__AlarmResponse *)
+     protobuf_c_message_unpack (&pb__alarm_response__descriptor,
+                                allocator, len, data);
+}
+void   pb__alarm_response__free_unpacked
+                     (Pb__AlarmResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &pb__alarm_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 static const ProtobufCFieldDescriptor pb__header__field_descriptors[4] =
 {
   {
@@ -2264,5 +2444,185 @@ const ProtobufCMessageDescriptor pb__status_response__descriptor =
   pb__status_response__field_indices_by_name,
   3,  pb__status_response__number_ranges,
   (ProtobufCMessageInit) pb__status_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor pb__cluster_member__field_descriptors[1] =
+{
+  {
+    "is_learner",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Pb__ClusterMember, is_learner),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned pb__cluster_member__field_indices_by_name[] = {
+  0,   /* field[0] = is_learner */
+};
+static const ProtobufCIntRange pb__cluster_member__number_ranges[1 + 1] =
+{
+  { 5, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor pb__cluster_member__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "pb.ClusterMember",
+  "ClusterMember",
+  "Pb__ClusterMember",
+  "pb",
+  sizeof(Pb__ClusterMember),
+  1,
+  pb__cluster_member__field_descriptors,
+  pb__cluster_member__field_indices_by_name,
+  1,  pb__cluster_member__number_ranges,
+  (ProtobufCMessageInit) pb__cluster_member__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor pb__member_list_response__field_descriptors[1] =
+{
+  {
+    "members",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Pb__MemberListResponse, n_members),
+    offsetof(Pb__MemberListResponse, members),
+    &pb__cluster_member__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned pb__member_list_response__field_indices_by_name[] = {
+  0,   /* field[0] = members */
+};
+static const ProtobufCIntRange pb__member_list_response__number_ranges[1 + 1] =
+{
+  { 2, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor pb__member_list_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "pb.MemberListResponse",
+  "MemberListResponse",
+  "Pb__MemberListResponse",
+  "pb",
+  sizeof(Pb__MemberListResponse),
+  1,
+  pb__member_list_response__field_descriptors,
+  pb__member_list_response__field_indices_by_name,
+  1,  pb__member_list_response__number_ranges,
+  (ProtobufCMessageInit) pb__member_list_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCEnumValue pb__alarm__type__enum_values_by_number[2] =
+{
+  { "NONE", "PB__ALARM__TYPE__NONE", 0 },
+  { "NOSPACE", "PB__ALARM__TYPE__NOSPACE", 1 },
+};
+static const ProtobufCIntRange pb__alarm__type__value_ranges[] = {
+{0, 0},{0, 2}
+};
+static const ProtobufCEnumValueIndex pb__alarm__type__enum_values_by_name[2] =
+{
+  { "NONE", 0 },
+  { "NOSPACE", 1 },
+};
+const ProtobufCEnumDescriptor pb__alarm__type__descriptor =
+{
+  PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
+  "pb.Alarm.Type",
+  "Type",
+  "Pb__Alarm__Type",
+  "pb",
+  2,
+  pb__alarm__type__enum_values_by_number,
+  2,
+  pb__alarm__type__enum_values_by_name,
+  1,
+  pb__alarm__type__value_ranges,
+  NULL,NULL,NULL,NULL   /* reserved[1234] */
+};
+static const ProtobufCFieldDescriptor pb__alarm__field_descriptors[1] =
+{
+  {
+    "type",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Pb__Alarm, type),
+    &pb__alarm__type__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned pb__alarm__field_indices_by_name[] = {
+  0,   /* field[0] = type */
+};
+static const ProtobufCIntRange pb__alarm__number_ranges[1 + 1] =
+{
+  { 2, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor pb__alarm__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "pb.Alarm",
+  "Alarm",
+  "Pb__Alarm",
+  "pb",
+  sizeof(Pb__Alarm),
+  1,
+  pb__alarm__field_descriptors,
+  pb__alarm__field_indices_by_name,
+  1,  pb__alarm__number_ranges,
+  (ProtobufCMessageInit) pb__alarm__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor pb__alarm_response__field_descriptors[1] =
+{
+  {
+    "alarms",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Pb__AlarmResponse, n_alarms),
+    offsetof(Pb__AlarmResponse, alarms),
+    &pb__alarm__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned pb__alarm_response__field_indices_by_name[] = {
+  0,   /* field[0] = alarms */
+};
+static const ProtobufCIntRange pb__alarm_response__number_ranges[1 + 1] =
+{
+  { 2, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor pb__alarm_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "pb.AlarmResponse",
+  "AlarmResponse",
+  "Pb__AlarmResponse",
+  "pb",
+  sizeof(Pb__AlarmResponse),
+  1,
+  pb__alarm_response__field_descriptors,
+  pb__alarm_response__field_indices_by_name,
+  1,  pb__alarm_response__number_ranges,
+  (ProtobufCMessageInit) pb__alarm_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

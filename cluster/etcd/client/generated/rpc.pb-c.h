@@ -35,6 +35,10 @@ typedef struct Pb__LeaseResponse Pb__LeaseResponse;
 typedef struct Pb__AuthenticateRequest Pb__AuthenticateRequest;
 typedef struct Pb__AuthenticateResponse Pb__AuthenticateResponse;
 typedef struct Pb__StatusResponse Pb__StatusResponse;
+typedef struct Pb__ClusterMember Pb__ClusterMember;
+typedef struct Pb__MemberListResponse Pb__MemberListResponse;
+typedef struct Pb__Alarm Pb__Alarm;
+typedef struct Pb__AlarmResponse Pb__AlarmResponse;
 
 
 /* --- enums --- */
@@ -50,6 +54,11 @@ typedef enum _Pb__Compare__Target {
   PB__COMPARE__TARGET__VALUE = 3
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(PB__COMPARE__TARGET)
 } Pb__Compare__Target;
+typedef enum _Pb__Alarm__Type {
+  PB__ALARM__TYPE__NONE = 0,
+  PB__ALARM__TYPE__NOSPACE = 1
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(PB__ALARM__TYPE)
+} Pb__Alarm__Type;
 
 /* --- messages --- */
 
@@ -315,6 +324,51 @@ struct  Pb__StatusResponse
 #define PB__STATUS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&pb__status_response__descriptor) \
     , NULL, (char *)protobuf_c_empty_string, 0, 0, 0,NULL, 0, 0 }
+
+
+struct  Pb__ClusterMember
+{
+  ProtobufCMessage base;
+  protobuf_c_boolean is_learner;
+};
+#define PB__CLUSTER_MEMBER__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&pb__cluster_member__descriptor) \
+    , 0 }
+
+
+struct  Pb__MemberListResponse
+{
+  ProtobufCMessage base;
+  size_t n_members;
+  Pb__ClusterMember **members;
+};
+#define PB__MEMBER_LIST_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&pb__member_list_response__descriptor) \
+    , 0,NULL }
+
+
+/*
+ * The empty request asks for all alarms.
+ */
+struct  Pb__Alarm
+{
+  ProtobufCMessage base;
+  Pb__Alarm__Type type;
+};
+#define PB__ALARM__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&pb__alarm__descriptor) \
+    , PB__ALARM__TYPE__NONE }
+
+
+struct  Pb__AlarmResponse
+{
+  ProtobufCMessage base;
+  size_t n_alarms;
+  Pb__Alarm **alarms;
+};
+#define PB__ALARM_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&pb__alarm_response__descriptor) \
+    , 0,NULL }
 
 
 /* Pb__Header methods */
@@ -697,6 +751,82 @@ Pb__StatusResponse *
 void   pb__status_response__free_unpacked
                      (Pb__StatusResponse *message,
                       ProtobufCAllocator *allocator);
+/* Pb__ClusterMember methods */
+void   pb__cluster_member__init
+                     (Pb__ClusterMember         *message);
+size_t pb__cluster_member__get_packed_size
+                     (const Pb__ClusterMember   *message);
+size_t pb__cluster_member__pack
+                     (const Pb__ClusterMember   *message,
+                      uint8_t             *out);
+size_t pb__cluster_member__pack_to_buffer
+                     (const Pb__ClusterMember   *message,
+                      ProtobufCBuffer     *buffer);
+Pb__ClusterMember *
+       pb__cluster_member__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   pb__cluster_member__free_unpacked
+                     (Pb__ClusterMember *message,
+                      ProtobufCAllocator *allocator);
+/* Pb__MemberListResponse methods */
+void   pb__member_list_response__init
+                     (Pb__MemberListResponse         *message);
+size_t pb__member_list_response__get_packed_size
+                     (const Pb__MemberListResponse   *message);
+size_t pb__member_list_response__pack
+                     (const Pb__MemberListResponse   *message,
+                      uint8_t             *out);
+size_t pb__member_list_response__pack_to_buffer
+                     (const Pb__MemberListResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Pb__MemberListResponse *
+       pb__member_list_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   pb__member_list_response__free_unpacked
+                     (Pb__MemberListResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Pb__Alarm methods */
+void   pb__alarm__init
+                     (Pb__Alarm         *message);
+size_t pb__alarm__get_packed_size
+                     (const Pb__Alarm   *message);
+size_t pb__alarm__pack
+                     (const Pb__Alarm   *message,
+                      uint8_t             *out);
+size_t pb__alarm__pack_to_buffer
+                     (const Pb__Alarm   *message,
+                      ProtobufCBuffer     *buffer);
+Pb__Alarm *
+       pb__alarm__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   pb__alarm__free_unpacked
+                     (Pb__Alarm *message,
+                      ProtobufCAllocator *allocator);
+/* Pb__AlarmResponse methods */
+void   pb__alarm_response__init
+                     (Pb__AlarmResponse         *message);
+size_t pb__alarm_response__get_packed_size
+                     (const Pb__AlarmResponse   *message);
+size_t pb__alarm_response__pack
+                     (const Pb__AlarmResponse   *message,
+                      uint8_t             *out);
+size_t pb__alarm_response__pack_to_buffer
+                     (const Pb__AlarmResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Pb__AlarmResponse *
+       pb__alarm_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   pb__alarm_response__free_unpacked
+                     (Pb__AlarmResponse *message,
+                      ProtobufCAllocator *allocator);
 /* --- per-message closures --- */
 
 typedef void (*Pb__Header_Closure)
@@ -759,6 +889,18 @@ typedef void (*Pb__AuthenticateResponse_Closure)
 typedef void (*Pb__StatusResponse_Closure)
                  (const Pb__StatusResponse *message,
                   void *closure_data);
+typedef void (*Pb__ClusterMember_Closure)
+                 (const Pb__ClusterMember *message,
+                  void *closure_data);
+typedef void (*Pb__MemberListResponse_Closure)
+                 (const Pb__MemberListResponse *message,
+                  void *closure_data);
+typedef void (*Pb__Alarm_Closure)
+                 (const Pb__Alarm *message,
+                  void *closure_data);
+typedef void (*Pb__AlarmResponse_Closure)
+                 (const Pb__AlarmResponse *message,
+                  void *closure_data);
 
 /* --- services --- */
 
@@ -787,6 +929,11 @@ extern const ProtobufCMessageDescriptor pb__lease_response__descriptor;
 extern const ProtobufCMessageDescriptor pb__authenticate_request__descriptor;
 extern const ProtobufCMessageDescriptor pb__authenticate_response__descriptor;
 extern const ProtobufCMessageDescriptor pb__status_response__descriptor;
+extern const ProtobufCMessageDescriptor pb__cluster_member__descriptor;
+extern const ProtobufCMessageDescriptor pb__member_list_response__descriptor;
+extern const ProtobufCMessageDescriptor pb__alarm__descriptor;
+extern const ProtobufCEnumDescriptor    pb__alarm__type__descriptor;
+extern const ProtobufCMessageDescriptor pb__alarm_response__descriptor;
 
 PROTOBUF_C__END_DECLS
 
