@@ -152,6 +152,15 @@ static gboolean look_up_parents(const char *root, const char *key, gboolean make
   return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;
 }
 
+/* Asked before any directory is made. */
+static gboolean has_too_long_name(const char *key) {
+  g_auto(GStrv) names = g_strsplit(key, "/", -1);
+  for (char **name = names; *name != NULL; name++)
+    if (strlen(*name) > QFS_NAME_MAX)
+      return TRUE;
+  return FALSE;
+}
+
 int cli_rpc(const CliChange *change) {
   const char *path = change->path;
   g_autofree char *root = NULL, *key = NULL;
@@ -165,6 +174,8 @@ int cli_rpc(const CliChange *change) {
   /* The file that '>' would write to, or the name that rm(1) would remove. */
   if (!cli_find_target(path, FALSE, !change->deletes, &root, &key) || cli_is_reserved(path, key))
     return CLI_FAILED;
+  if (has_too_long_name(key))
+    return failed(path, ENAMETOOLONG, NULL);
   gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
                                           strtoull(change->if_timestamp, NULL, 10) == 0);
   g_autofree char *rpc = g_build_filename(root, ".quorumfs", "rpc", NULL);

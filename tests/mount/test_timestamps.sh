@@ -78,6 +78,8 @@ for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 
   is "$("$QUORUMFS" put "$dir/d/s/k" z)" applied "and one of now"
 done
 
+fails_with 1 "File name too long" "a put of a name of 256 bytes" "$QUORUMFS" put "$mnt/p/$(printf %0256d 0)" v
+passes "makes no parents" test ! -e "$mnt/p"
 is "$("$QUORUMFS" put "$mnt/p/q/r" deep)" applied "put makes missing parents"
 is "$(cat "$mnt/p/q/r")" deep "which ls and cat see at once"
 ls "$mnt/n1" >/dev/null 2>&1

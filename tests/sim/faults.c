@@ -221,12 +221,16 @@ static void happen_at(Sim *sim, FaultKind kind, guint number) {
   }
 }
 
+#define STARVED_US (1800 * (gint64)SIM_SECOND)
+
 static void on_fault(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
   if (!faults->active || faults->only_hangs)
     return;
   happen(sim, pick_kind(sim));
-  sim_after(sim, sim_random_range(dice(sim), 1, 2 * faults->gap_us), on_fault, NULL);
+  /* Kills that keep following each other sooner than a start takes let no client finish. */
+  const gint64 gap_us = sim->now_us < STARVED_US ? faults->gap_us : MAX(faults->gap_us, SIM_SECOND);
+  sim_after(sim, sim_random_range(dice(sim), 1, 2 * gap_us), on_fault, NULL);
 }
 
 void sim_faults_start(Sim *sim, gint64 gap_us) {
