@@ -155,6 +155,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
         conn->capable & (FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
     conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
   }
+  ((QfsFs *)userdata)->protocol_minor = conn->proto_minor;
   conn->max_write = QFS_MAX_WRITE;
   conn->max_background = 64;
   conn->congestion_threshold = 48;

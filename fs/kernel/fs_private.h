@@ -53,8 +53,6 @@ typedef struct QfsWalks QfsWalks;
 #define QFS_BEFORE_US (10 * G_USEC_PER_SEC)
 /* How long a direct reader keeps its version without reading on. */
 #define QFS_PIN_US G_USEC_PER_SEC
-/* So long after a stat(2) a file counts as looked at by others than its writer. */
-#define QFS_WATCHED_US (10 * G_USEC_PER_SEC)
 /* So long a created file may be open without a write before it is stored empty. */
 #define QFS_CREATION_US G_USEC_PER_SEC
 /* Readers and replacing writers met at this inode: for so long its readers are direct and pinned.
@@ -118,6 +116,7 @@ struct QfsFs {
   GMutex calls_lock;
   GQueue calls; /* calls_lock: every QfsCall alive */
 
+  guint protocol_minor;   /* constant after INIT: of the kernel's FUSE protocol */
   gint init_answered;     /* atomic: direct_map.h */
   gint in_flight;         /* atomic */
   gint closing;           /* atomic: no new publication is waited for */

@@ -97,11 +97,6 @@ struct QfsInode {
   guint direct_writes; /* ... of them: WRITEs past the page cache */
   GQueue parked;       /* of QfsCall: run again when something here changed */
   GQueue handles;      /* of QfsHandle, open files only */
-  pid_t emptied_by;    /* thread that opened it with O_TRUNC last; 0: none */
-  /* Other threads that asked for its attributes lately are to find no size of 0 (ops_open.c). */
-  pid_t last_watcher;
-  gint64 last_watcher_until_us;
-  gint64 watched_until_us; /* by those before the last one */
   /* until then readers are direct (handle.h); a directory: former.h O3 */
   gint64 contended_until_us;
   GQueue openers; /* of QfsCall: opens that wait for handles or for each other, by arrival

@@ -174,6 +174,14 @@ void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino) {
     fuse_lowlevel_notify_inval_inode(notify->fs->se, ino, -1, 0);
 }
 
+/* Storing no bytes behind the end has this effect since Linux 5.16. Before, it moved the end. */
+void qfs_notify_void_size(QfsNotify *notify, fuse_ino_t ino) {
+  if (notify->fs->protocol_minor < 35 || g_atomic_int_get(&notify->quiet) ||
+      fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)QFS_VALUE_MAX + 1,
+                                 &FUSE_BUFVEC_INIT(0), 0) != 0)
+    qfs_notify_void_attr(notify, ino);
+}
+
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte) {
   struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(1);
   bytes.buf[0].mem = &byte;

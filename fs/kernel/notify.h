@@ -36,6 +36,8 @@ void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
 /* At once: the kernel keeps no attributes of `ino`, nor any of an answer to GETATTR that is on its
  * way, which is good for who asked. It waits for no request and no lock of a file. */
 void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino);
+/* The same of its size and times. The kernel keeps what it checks permissions with, if it can. */
+void qfs_notify_void_size(QfsNotify *notify, fuse_ino_t ino);
 /* Puts a byte into the page cache; the kernel's size grows to include it. It waits for that page:
  * only for a `then` of qfs_notify_pages. */
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte);

@@ -339,23 +339,12 @@ static void run_getattr(QfsCall *call) {
   qfs_call_submit(call, request, getattr_done);
 }
 
-static void note_watcher_locked(QfsInode *inode, pid_t thread) {
-  if (inode->emptied_by == 0 || inode->emptied_by == thread)
-    return;
-  if (inode->last_watcher != thread)
-    inode->watched_until_us = MAX(inode->watched_until_us, inode->last_watcher_until_us);
-  inode->last_watcher = thread;
-  inode->last_watcher_until_us = g_get_monotonic_time() + QFS_WATCHED_US;
-}
-
 static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsFs *fs = fuse_req_userdata(req);
   struct stat st;
   double timeout;
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
-  if (inode != NULL)
-    note_watcher_locked(inode, fuse_req_ctx(req)->pid);
   if (inode != NULL && inode->blocked == 0 && inode->dropping == 0 &&
       inode->known >= QFS_KNOWN_ATTRS &&
       (timeout = qfs_inode_attr_timeout_locked(fs, inode)) != 0 &&

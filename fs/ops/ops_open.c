@@ -43,20 +43,6 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
     qfs_call_end_late(call);
 }
 
-/* The kernel asks for attributes to check the permission of this very open. That makes the writer
- * no watcher: else each new writer would cost the next one a request. */
-static void note_emptier_locked(QfsInode *inode, pid_t thread) {
-  inode->emptied_by = thread;
-  if (inode->last_watcher == thread)
-    inode->last_watcher_until_us = 0;
-}
-
-static gboolean is_watched_locked(const QfsInode *inode) {
-  const gint64 now_us = g_get_monotonic_time();
-  return now_us < inode->last_watcher_until_us || now_us < inode->watched_until_us ||
-         now_us < inode->contended_until_us;
-}
-
 /* OPEN and CREATE of an existing file end alike. Lock held, released. */
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
@@ -66,17 +52,14 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
-  if (handle->truncates)
-    note_emptier_locked(call->inode, call->thread);
-  /* The kernel sets the size to 0 a moment before it asks for attributes again: others' stat(2)
-   * would find an empty file. That costs another request, so it is done only where others look. */
-  const gboolean empties =
-      !create && handle->truncates && call->inode->told != 0 && is_watched_locked(call->inode);
+  /* The kernel sets the size to 0 a moment before it takes it for outdated: others' stat(2) would
+   * find an empty file. */
+  const gboolean empties = !create && handle->truncates && call->inode->told != 0;
   if (empties)
     call->inode->told = 0;
   g_mutex_unlock(&fs->lock);
   if (empties)
-    qfs_notify_void_attr(fs->notify, call->inode->ino);
+    qfs_notify_void_size(fs->notify, call->inode->ino);
   if (!ok) {
     qfs_handle_close(fs, handle, TRUE);
     qfs_call_reply_errno(call, ESTALE);

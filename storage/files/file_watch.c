@@ -25,6 +25,7 @@ struct QfsFileWatch {
   gint64 index_size; /* atomic: the greatest that was seen */
   gint64 path_us;    /* atomic: when the path was followed last */
   guint turn;        /* atomic */
+  gboolean has_read; /* the writer's: it has used the index since its last glance */
   pthread_mutex_t lock;
   Stamp stamp; /* lock */
 };
@@ -155,7 +156,7 @@ gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file)
   return TRUE;
 }
 
-const char *qfs_file_watch_glance(QfsFileWatch *watch) {
+static const char *glance(QfsFileWatch *watch, gboolean at_index) {
   if (!watch->is_there)
     return NULL;
   const gint64 since_us = coarse_us() - __atomic_load_n(&watch->path_us, __ATOMIC_RELAXED);
@@ -164,8 +165,22 @@ const char *qfs_file_watch_glance(QfsFileWatch *watch) {
   if (watch->fd < 0 || since_us >= QFS_FILE_WATCH_PATH_US || fstat(watch->fd, &st) != 0 ||
       st.st_nlink == 0)
     return qfs_file_watch_objection(watch);
-  if (qfs_file_watch_is_index_cut(watch))
+  if (at_index && qfs_file_watch_is_index_cut(watch))
     return QFS_FILE_WATCH_INDEX_CUT;
   const Stamp now = stamp_of(&st);
   return compare(watch, turn, &now);
+}
+
+const char *qfs_file_watch_glance(QfsFileWatch *watch) {
+  return glance(watch, TRUE);
+}
+
+void qfs_file_watch_note_read(QfsFileWatch *watch) {
+  watch->has_read = TRUE;
+}
+
+const char *qfs_file_watch_glance_as_writer(QfsFileWatch *watch) {
+  const char *objection = glance(watch, watch->has_read);
+  watch->has_read = objection != NULL;
+  return objection;
 }

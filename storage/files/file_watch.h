@@ -9,7 +9,7 @@
  * the log any more, and reads the older one in the file. The index only grows while the replica is
  * open, so its size tells.
  *
- * Threading: begin and end belong to the writer; anything else to any thread. Shared by reference
+ * Threading: begin, end and what says so belong to the writer; anything else to any thread. Shared by reference
  * count.
  */
 #pragma once
@@ -42,6 +42,10 @@ const char *qfs_file_watch_objection(QfsFileWatch *watch);
  * the very file that was read, a little later. */
 #define QFS_FILE_WATCH_PATH_US (10 * 1000)
 const char *qfs_file_watch_glance(QfsFileWatch *watch);
+/* The same for the writer, which notes each use of the tables. Most of its transactions go to the
+ * redo log alone, and those need no look at the index. */
+const char *qfs_file_watch_glance_as_writer(QfsFileWatch *watch);
+void qfs_file_watch_note_read(QfsFileWatch *watch);
 
 typedef struct {
   guint64 device, inode; /* inode 0: none */

@@ -68,7 +68,7 @@ gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 
   g_autoptr(QfsCursor) cursor =
       qfs_row_find(qfs_connection(replica), QFS_SQL_RECORD_GET, key, &row, error);
 
-  if (cursor == NULL || !qfs_row_check_index(qfs_connection(replica), key, error))
+  if (cursor == NULL || !qfs_row_check_index(qfs_connection(replica), key, NULL, error))
     return FALSE;
   *out_print = row ? qfs_bad_row_print(cursor) : 0;
   return TRUE;

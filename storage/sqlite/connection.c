@@ -135,6 +135,8 @@ sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GEr
 
   if (!qfs_connection_is_usable(connection, error))
     return NULL;
+  if (connection->watch != NULL)
+    qfs_file_watch_note_read(connection->watch);
   connection->work = 0;
   if (*statement != NULL)
     return *statement;

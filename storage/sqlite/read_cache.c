@@ -24,8 +24,20 @@ struct QfsReadCache {
   gboolean is_known;               /* `state` is, and the records are those of it */
   LogState state;
   QfsRecord *place[PLACES];
-  char *absent; /* the last key without a row: a new file is looked for twice; or NULL */
+  gboolean has_gap;
+  QfsGap gap; /* the last one: new files mostly follow each other in one directory */
 };
+
+void qfs_gap_clear(QfsGap *gap) {
+  g_clear_pointer(&gap->below, g_free);
+  g_clear_pointer(&gap->above, g_free);
+}
+
+static gboolean is_in_gap(const QfsReadCache *read_cache, const char *key) {
+  const QfsGap *gap = &read_cache->gap;
+  return read_cache->has_gap && (gap->below == NULL || qfs_key_order(gap->below, key) < 0) &&
+         (gap->above == NULL || qfs_key_order(key, gap->above) < 0);
+}
 
 QfsReadCache *qfs_read_cache_new(sqlite3_file *file) {
   QfsReadCache *read_cache = g_new0(QfsReadCache, 1);
@@ -34,7 +46,8 @@ QfsReadCache *qfs_read_cache_new(sqlite3_file *file) {
 }
 
 static void forget_all(QfsReadCache *read_cache) {
-  g_clear_pointer(&read_cache->absent, g_free);
+  read_cache->has_gap = FALSE;
+  qfs_gap_clear(&read_cache->gap);
   for (guint i = 0; i < PLACES; i++)
     g_clear_pointer(&read_cache->place[i], qfs_record_unref);
 }
@@ -85,25 +98,27 @@ gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecor
   }
   QfsRecord *record = read_cache->place[g_str_hash(key) % PLACES];
   const gboolean is_found = record != NULL && strcmp(record->key, key) == 0;
-  if (!is_found && g_strcmp0(read_cache->absent, key) != 0)
+  if (!is_found && !is_in_gap(read_cache, key))
     return FALSE;
   *out_record = is_found ? qfs_record_ref(record) : NULL;
   return TRUE;
 }
 
 /* Read between two looks at the same state, it is of that state. */
-void qfs_read_cache_note(QfsReadCache *read_cache, const char *key, QfsRecord *record) {
+void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record) {
   LogState state;
-  if (!is_as_before(read_cache, &state))
-    return;
-  if (record == NULL) {
-    g_free(read_cache->absent);
-    read_cache->absent = g_strdup(key);
-    return;
-  }
-  if (qfs_redo_record_size(record) > RECORD_MAX_BYTES)
+  if (!is_as_before(read_cache, &state) || qfs_redo_record_size(record) > RECORD_MAX_BYTES)
     return;
   QfsRecord **place = &read_cache->place[g_str_hash(record->key) % PLACES];
   qfs_record_unref(*place);
   *place = qfs_record_ref(record);
+}
+
+void qfs_read_cache_note_gap(QfsReadCache *read_cache, const QfsGap *gap) {
+  LogState state;
+  if (!is_as_before(read_cache, &state))
+    return;
+  qfs_gap_clear(&read_cache->gap);
+  read_cache->gap = (QfsGap){g_strdup(gap->below), g_strdup(gap->above)};
+  read_cache->has_gap = TRUE;
 }

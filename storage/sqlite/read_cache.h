@@ -21,12 +21,20 @@ G_BEGIN_DECLS
 
 typedef struct QfsReadCache QfsReadCache;
 
+/* No row lies between these keys, by qfs_key_order. NULL: there is none on that side at all. */
+typedef struct {
+  char *below, *above;
+} QfsGap;
+void qfs_gap_clear(QfsGap *gap);
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsGap, qfs_gap_clear)
+
 QfsReadCache *qfs_read_cache_new(sqlite3_file *file); /* of the database; must not outlive it */
 void qfs_read_cache_free(QfsReadCache *read_cache);   /* accepts NULL */
 /* TRUE: *out_record is a new reference, or NULL if the key has no row. FALSE: it is to be read.
  * Outside of transactions only. */
 gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecord **out_record);
-/* What was read since the last find; `record` NULL: there is no row. */
-void qfs_read_cache_note(QfsReadCache *read_cache, const char *key, QfsRecord *record);
+/* What was read since the last find: a record, or the gap where a key has no row. Both are copied. */
+void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
+void qfs_read_cache_note_gap(QfsReadCache *read_cache, const QfsGap *gap);
 
 G_END_DECLS

@@ -48,11 +48,14 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
 
   if (read_cache != NULL && qfs_read_cache_find(read_cache, key, out_record))
     return TRUE;
+  g_auto(QfsGap) gap = {NULL, NULL};
   if (!read_row(connection, key, QFS_ROW_WHOLE, out_record, error) ||
-      (*out_record == NULL && !qfs_row_check_index(connection, key, error)))
+      (*out_record == NULL && !qfs_row_check_index(connection, key, &gap, error)))
     return FALSE;
-  if (read_cache != NULL)
-    qfs_read_cache_note(read_cache, key, *out_record);
+  if (read_cache != NULL && *out_record != NULL)
+    qfs_read_cache_note(read_cache, *out_record);
+  else if (read_cache != NULL)
+    qfs_read_cache_note_gap(read_cache, &gap);
   return TRUE;
 }
 

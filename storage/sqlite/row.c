@@ -162,9 +162,18 @@ gboolean qfs_row_astray(QfsConnection *connection, const char *what, GError **er
                                   "the index of %s leads to the wrong row", what);
 }
 
-gboolean qfs_row_check_index(QfsConnection *connection, const char *key, GError **error) {
-  gboolean differs;
+gboolean qfs_row_check_index(QfsConnection *connection, const char *key, QfsGap *out_gap,
+                             GError **error) {
+  gboolean row;
   g_autoptr(QfsCursor) cursor =
-      qfs_row_find(connection, QFS_SQL_RECORD_INDEX_CHECK, key, &differs, error);
-  return cursor != NULL && (!differs || qfs_row_astray(connection, "keys", error));
+      qfs_row_find(connection, QFS_SQL_RECORD_INDEX_CHECK, key, &row, error);
+  if (cursor == NULL)
+    return FALSE;
+  if (sqlite3_column_type(cursor, 0) == SQLITE_INTEGER ||
+      sqlite3_column_type(cursor, 1) == SQLITE_INTEGER)
+    return qfs_row_astray(connection, "keys", error);
+  if (out_gap != NULL)
+    *out_gap = (QfsGap){g_strdup((const char *)sqlite3_column_text(cursor, 0)),
+                        g_strdup((const char *)sqlite3_column_text(cursor, 1))};
+  return TRUE;
 }

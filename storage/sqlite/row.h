@@ -42,7 +42,9 @@ QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShap
  * FALSE. */
 gboolean qfs_row_astray(QfsConnection *connection, const char *what, GError **error);
 
-/* FALSE, with CORRUPT: the index is damaged at or beside `key` (schema.c). */
-gboolean qfs_row_check_index(QfsConnection *connection, const char *key, GError **error);
+/* FALSE, with CORRUPT: the index is damaged at or beside `key` (schema.c). Else *out_gap (may be
+ * NULL) has the keys on both sides. */
+gboolean qfs_row_check_index(QfsConnection *connection, const char *key, QfsGap *out_gap,
+                             GError **error);
 
 G_END_DECLS

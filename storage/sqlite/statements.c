@@ -34,16 +34,18 @@
   " FROM chunk WHERE (seq, object_placement, object_unique, idx, version) > (?1, ?2, ?3, ?4, ?5)"  \
   " ORDER BY seq, object_placement, object_unique, idx, version"
 
-/* True if the index's first entry on one side of a key has another key than its row; NULL if there
- * is no such entry. `key(of, way)` lists the columns. A join would cost a temporary table. */
+/* `sound`, of the index's first entry on one side of a key; the number 0 if that entry has another
+ * key than its row; NULL if there is no entry. `key(of, way)` lists the columns. A join would cost
+ * a temporary table. */
 /* clang-format off */
-#define ENTRY_DIFFERS(table, key, wanted, side, way) \
-  "(SELECT (" key("i.", "") ") IS NOT (SELECT " key("r.", "") " FROM " table " AS r NOT INDEXED" \
-  " WHERE r.rowid = i.rowid) FROM " table " AS i WHERE (" key("i.", "") ") " side " (" wanted ")" \
+#define NEIGHBOUR(table, key, wanted, side, way, sound) \
+  "(SELECT iif((" key("i.", "") ") IS (SELECT " key("r.", "") " FROM " table " AS r NOT INDEXED" \
+  " WHERE r.rowid = i.rowid), " sound ", 0)" \
+  " FROM " table " AS i WHERE (" key("i.", "") ") " side " (" wanted ")" \
   " ORDER BY " key("i.", way) " LIMIT 1)"
-#define INDEX_CHECK(table, key, wanted) \
-  "SELECT 1 WHERE " ENTRY_DIFFERS(table, key, wanted, "<=", " DESC") \
-  " OR " ENTRY_DIFFERS(table, key, wanted, ">", "")
+#define NEIGHBOURS(table, key, wanted, sound) \
+  NEIGHBOUR(table, key, wanted, "<=", " DESC", sound) ", " \
+  NEIGHBOUR(table, key, wanted, ">", "", sound)
 #define RECORD_KEY(of, way) of "dir" way ", " of "name" way
 #define CHUNK_KEY(of, way) \
   of "object_placement" way ", " of "object_unique" way ", " of "idx" way ", " of "version" way
@@ -70,7 +72,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_VIEW_UNSETTLED_CLEAR] = "DELETE FROM view_unsettled",
 
     [QFS_SQL_RECORD_GET] = "SELECT " BODY " FROM record WHERE dir = ?1 AND name = ?2",
-    [QFS_SQL_RECORD_INDEX_CHECK] = INDEX_CHECK("record", RECORD_KEY, "?1, ?2"),
+    [QFS_SQL_RECORD_INDEX_CHECK] =
+        "SELECT " NEIGHBOURS("record", RECORD_KEY, "?1, ?2", QFS_SCHEMA_KEY),
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_KIND] =
         "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
@@ -118,7 +121,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                           " UNION ALL "
                           "SELECT * FROM (SELECT " CHUNK_HEAD ", NULL FROM chunk WHERE " CHUNK_IS
                           " AND idx = ?3 AND version > ?4 ORDER BY version LIMIT 1)",
-    [QFS_SQL_CHUNK_INDEX_CHECK] = INDEX_CHECK("chunk", CHUNK_KEY, "?1, ?2, ?3, ?4"),
+    [QFS_SQL_CHUNK_INDEX_CHECK] =
+        "SELECT 1 WHERE 0 IN (" NEIGHBOURS("chunk", CHUNK_KEY, "?1, ?2, ?3, ?4", "1") ")",
     [QFS_SQL_CHUNK_TRIM] =
         "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 RETURNING " CHUNK_PLACE,
     [QFS_SQL_CHUNK_REMOVE] =

@@ -24,12 +24,12 @@ few "listed again, $files files cost a handful of requests ($requests)"
 is "$(cat "$work/second")" "$(cat "$work/first")" "and the list is the same"
 has "$(grep ' f1$' "$work/second")" "+ " "with the mark of an access list"
 
-# Writers that follow one another do not count as watchers of the file, for whom each `>` costs a request (fs/ops/ops_open.c).
+# `>` voids the size that others were told, and not the mode: else the next open asks for that (fs/ops/ops_open.c).
 getattrs() { awk '/^quorumfs_fuse_requests_total.*"getattr"/ { print $2 }' "$mnt/.quorumfs/metrics"; }
 before=$(getattrs)
 echo 0 >"$mnt/rewritten" && echo 0 >"$mnt/rewritten"
 for writer in 1 2 3; do
-  (test -s "$mnt/rewritten" && for ((i = $(scaled 100); i > 0; i--)); do echo "$writer" >"$mnt/rewritten"; done)
+  (env test -s "$mnt/rewritten" && for ((i = $(scaled 100); i > 0; i--)); do echo "$writer" >"$mnt/rewritten"; done)
 done
 requests=$(($(getattrs) - before))
 few "300 puts of three processes ask for attributes a few times ($requests)"

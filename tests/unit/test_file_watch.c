@@ -92,6 +92,8 @@ static void index_cut(Fixture *f, gconstpointer unused) {
   g_assert_null(qfs_file_watch_objection(watch));
   g_assert_cmpint(truncate(index, 8), ==, 0); /* longer than it was at first */
   g_assert_cmpstr(qfs_file_watch_glance(watch), ==, QFS_FILE_WATCH_INDEX_CUT);
+  qfs_file_watch_note_read(watch);
+  g_assert_cmpstr(qfs_file_watch_glance_as_writer(watch), ==, QFS_FILE_WATCH_INDEX_CUT);
   g_assert_cmpstr(qfs_file_watch_objection(watch), ==, QFS_FILE_WATCH_INDEX_CUT);
 }
 

@@ -130,6 +130,28 @@ static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   assert_text(reader, "pair/1", "2");
 }
 
+/* A reader that found a key absent knows that of all keys up to the next rows, and of no others. */
+static void gap_ends_at_rows(Fixture *fixture, gconstpointer data) {
+  static const char *const keys[] = {"",          "a",   "b",   "b-",  "z",    "/link/1",
+                                     "/orphan/1", "2/a", "2/b", "2/c", "20/a", "3/a"};
+  g_autoptr(QfsReplica) reader = fixture_reader(fixture);
+  gboolean is_stored[G_N_ELEMENTS(keys)] = {FALSE};
+  for (guint round = 0; round < G_N_ELEMENTS(keys); round++) {
+    for (guint first = 0; first < G_N_ELEMENTS(keys); first++)
+      for (guint second = 0; second < G_N_ELEMENTS(keys); second++) {
+        g_autoptr(QfsRecord) a = get(reader, keys[first]), b = get(reader, keys[second]);
+        g_assert_cmpint(a != NULL, ==, is_stored[first]);
+        g_assert_cmpint(b != NULL, ==, is_stored[second]);
+      }
+    const guint next = round * 5 % G_N_ELEMENTS(keys);
+    g_autofree char *text = g_strnfill(6000, 'x'); /* too long for the cache of records */
+    g_autoptr(QfsRecord) record = value_of(keys[next], 1, round + 1, text);
+    put(fixture->replica, record);
+    settle(fixture->replica);
+    is_stored[next] = TRUE;
+  }
+}
+
 /* The index is cut under the replica: neither the writer nor a reader is killed, the replica says
  * that it can't go on, and what was committed is there when it is opened anew. */
 static void cut_index_is_survived(Fixture *fixture, gconstpointer data) {
@@ -254,6 +276,8 @@ int main(int argc, char **argv) {
              cut_file_brings_nothing_back, fixture_tear_down);
   g_test_add("/storage/shm/lost-page-brings-nothing-back", Fixture, NULL, fixture_set_up,
              lost_page_brings_nothing_back, fixture_tear_down);
+  g_test_add("/storage/recall/a-gap-ends-at-rows", Fixture, NULL, fixture_set_up, gap_ends_at_rows,
+             fixture_tear_down);
   g_test_add("/storage/recall/until-a-commit", Fixture, NULL, fixture_set_up,
              recalled_until_a_commit, fixture_tear_down);
   return g_test_run();

@@ -329,8 +329,9 @@ static void serve_separately(QfsNode *node, QfsMessage **requests, guint n, GPtr
 
 /* N5. FALSE: the node has failed. */
 static gboolean owns_its_file(QfsNode *node) {
-  const char *objection =
-      node->watch != NULL && node->failure == NULL ? qfs_file_watch_glance(node->watch) : NULL;
+  const char *objection = node->watch != NULL && node->failure == NULL
+                              ? qfs_file_watch_glance_as_writer(node->watch)
+                              : NULL;
   if (objection == NULL)
     return TRUE;
   node->corrupt = !qfs_file_watch_is_moved(node->watch, NULL);

@@ -14,7 +14,7 @@
  *      was sent to an earlier one is dropped unanswered, as on a connection that was closed.
  *
  *  N5. Nothing is answered from a file that was deleted, replaced or written to by somebody else,
- *      or the index of whose log was cut (file_watch.h: qfs_file_watch_glance).
+ *      or the index of whose log was cut (file_watch.h).
  *
  * Threading: one thread at a time.
  */
