@@ -83,6 +83,26 @@ static void test_delete(void) {
   hand_free(hand);
 }
 
+static void test_behind_stuck(void) {
+  /* One of two holders has no space for a rename, which keeps its keys locked. Who waits for those
+   * is answered all the same. */
+  Hand *hand = hand_new(2, 2);
+  g_assert_cmpint(hand_put(hand, "a", "value"), ==, QFS_OK);
+  hand->full = NODES(1);
+  hand->full_types = HAND_TYPE(INTENT);
+  g_assert_cmpint(hand_rename(hand, "a", "b"), ==, QFS_UNKNOWN);
+  QfsRequest *write = hand_put_request("a", "later");
+  hand_submit(hand, write);
+  hand_run(hand, 2 * (gint64)hand->config.timeout_ms * 1000);
+  g_assert_true(hand_is_answered(write));
+  g_assert_cmpint(write->status, ==, QFS_NO_QUORUM);
+  qfs_request_free(write);
+  hand->full = 0;
+  hand_settle(hand, NODES(1, 2));
+  hand_assert_value(hand, "b", "value");
+  hand_free(hand);
+}
+
 static void test_behind_refused(void) {
   /* Requests that saw a write which is then refused decide anew: nothing of it shows. */
   Hand *hand = hand_new(3, 3);
@@ -114,4 +134,5 @@ void directed_room_add(void) {
   g_test_add_func("/room/one-full-disk-that-is-needed", test_one_full);
   g_test_add_func("/room/garbage-is-waited-for", test_garbage);
   g_test_add_func("/room/delete-behind-what-has-no-room", test_delete);
+  g_test_add_func("/room/behind-a-write-without-space", test_behind_stuck);
 }

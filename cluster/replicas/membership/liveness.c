@@ -10,7 +10,8 @@
  *      disk. Who was given up would not do while somebody is silent from whom it has to learn what
  *      it missed, nor while the store closes: no node catches up then.
  *  L4. So do those of requests that wait for others of this mount, as for the lock of a key, while
- *      those who are present would do: however long that takes, no node is away.
+ *      those who are present would do: however long that takes, no node is away. They run while
+ *      a write waits for space on a disk, which may never come.
  * Whoever was given up is greeted anew again and again, and catches up.
  */
 #include "cluster/replicas/coordinator_private.h"

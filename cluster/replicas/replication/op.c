@@ -228,12 +228,13 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
 /* Whoever operates the store is answered in time: he may want to do something about those who are
  * slow. */
 void qfs_ops_prolong(QfsCoordinator *c, gint64 by_us, gboolean all) {
+  const gboolean turns_come = !qfs_writes_lack_space(c) || BROKEN(turn_awaited_behind_full_disk);
   GQueue ops = c->ops;
   g_queue_init(&c->ops);
   for (GList *link = g_queue_pop_head_link(&ops); link != NULL;
        link = g_queue_pop_head_link(&ops)) {
     QfsOp *op = link->data;
-    if (op->request->type != QFS_REQUEST_NODE && (all || op->waits_its_turn))
+    if (op->request->type != QFS_REQUEST_NODE && (all || (op->waits_its_turn && turns_come)))
       op->deadline_us += by_us;
     insert_by_deadline(c, op);
   }

@@ -377,6 +377,13 @@ static gboolean give_up_full(QfsCoordinator *c, const QfsReplicatedWrite *write,
   return FALSE;
 }
 
+gboolean qfs_writes_lack_space(const QfsCoordinator *c) {
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    if (((const QfsReplicatedWrite *)link->data)->full_since_us != 0)
+      return TRUE;
+  return FALSE;
+}
+
 void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
   if (c->writes.full_retry_us == 0)
     return;

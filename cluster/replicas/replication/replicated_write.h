@@ -51,6 +51,8 @@ void qfs_write_forget(QfsCoordinator *c, guint64 seq); /* complete, and not to b
 /* The object is garbage: who lacks chunks of it, perhaps for want of space, does not get them after
  * they were discarded. */
 void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id);
+/* Has a node refused a write for lack of space that is still under way? That may last for ever. */
+gboolean qfs_writes_lack_space(const QfsCoordinator *c);
 void qfs_writes_tick(QfsCoordinator *c, gint64 now_us);
 void qfs_writes_revive(QfsCoordinator *c);                     /* after the in-sync set changed */
 void qfs_writes_join(QfsCoordinator *c);                       /* after a node began to join */
