@@ -4,8 +4,8 @@
  *  F1. Every name is in a directory that exists, and every directory is below the root.
  *  F2. No two files have one number.
  *  F3. A file with several names counts them, and goes with the last one.
- *  F4. A deleted key stays deleted for a write with an older timestamp, also when a directory on its
- *      path was removed, moved away or replaced since.
+ *  F4. A deleted key stays deleted for a write with an older timestamp, also when a directory on
+ *      its path was removed, moved away or replaced since.
  *
  * Threading: pure functions.
  */

@@ -4,11 +4,11 @@
  */
 #pragma once
 
+#include "cluster/hybrid_clock.h"
 #include "cluster/replicas/coordinator.h"
 #include "cluster/replicas/listeners.h"
 #include "cluster/replicas/membership/peer.h"
 #include "cluster/replicas/membership/view.h"
-#include "cluster/hybrid_clock.h"
 #include "cluster/replicas/protocol/placement.h"
 #include "cluster/replicas/rebalance/rebalance.h"
 #include "cluster/replicas/recovery/start.h"

@@ -166,8 +166,8 @@ void qfs_inode_trim_locked(QfsInode *inode);
 QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
                                      gpointer user_data);
 /* `request` replaces the list of extended attributes by one that was made from the inode's. If
- * another host changes the list first, the request ends so that qfs_inode_xattrs_outran is TRUE. The
- * inode then has the new list. */
+ * another host changes the list first, the request ends so that qfs_inode_xattrs_outran is TRUE.
+ * The inode then has the new list. */
 void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request);
 gboolean qfs_inode_xattrs_outran(const QfsRequest *request);
 /* A request that changed `inode` ended. Counts it down, learns its record, and marks what it left

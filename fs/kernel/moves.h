@@ -28,7 +28,7 @@ void qfs_moves_unregister_locked(QfsFs *fs, QfsInode *inode);
 
 /* An answer that was asked for at `generation` shows the inode's file as `record`. */
 void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record, guint64 generation);
-/* The file has moved to record->key. Or it `is_removed`, and `record` is its last version, whole. */
+/* The file has moved to record->key. If it `is_removed`, `record` is its last version, whole. */
 void qfs_moves_note_locked(QfsFs *fs, const QfsRecord *record, gboolean is_removed);
 /* The same of whatever a successful request of this host has moved. */
 void qfs_moves_note_answer_locked(QfsFs *fs, const QfsRequest *request);

@@ -7,7 +7,7 @@
  *   - The kernel checks permissions before it, and has no attributes to check them with. Then the
  *     thread's last GETATTR of that inode was the check.
  *   - It asks about the inode that the thread was told of less than QFS_WALK_STEP_US ago. That is a
- *     guess: fstat(2) straight after open(O_PATH) looks the same, and shows the file as of the open.
+ *     guess: fstat(2) straight after open(O_PATH) looks the same, and shows the file as of then.
  *
  * Threading: fs->lock, as named.
  */

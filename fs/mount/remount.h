@@ -1,8 +1,8 @@
 /* remount.h - how a mount whose daemon was killed is made again as it was.
  *
  * The options of the present mount are in the file `options` in the store's directory, as -o takes
- * them, and the file `lock` names its daemon. A mount over etcd has a directory of its own for both,
- * in /run/quorumfs or in the user's runtime directory. One thread at a time.
+ * them, and the file `lock` names its daemon. A mount over etcd has a directory of its own for
+ * both, in /run/quorumfs or in the user's runtime directory. One thread at a time.
  */
 #pragma once
 

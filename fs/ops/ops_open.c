@@ -198,7 +198,8 @@ static void open_reader_unlock(QfsCall *call) {
   answer_unlock(call, handle);
 }
 
-/* Where the kernel would put an append into its pages may not be where it goes. A shared store: coherence.h K5. */
+/* Where the kernel would put an append into its pages may not be where it goes. A shared
+ * store: coherence.h K5. */
 static gboolean bypasses_cache(const QfsCall *call) {
   return call->fs->is_shared ||
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);

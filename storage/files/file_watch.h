@@ -9,8 +9,8 @@
  * the log any more, and reads the older one in the file. The index only grows while the replica is
  * open, so its size tells.
  *
- * Threading: begin, end and what says so belong to the writer; anything else to any thread. Shared by reference
- * count.
+ * Threading: begin, end, note_read and glance_as_writer belong to the writer; anything else to any
+ * thread. Shared by reference count.
  */
 #pragma once
 

@@ -210,8 +210,8 @@ char *qfs_key_in(guint64 dir, const char *name);
 /* The number of the directory that the key is in; 0: of none, as the root, and as the store's own
  * keys. */
 guint64 qfs_key_dir(const char *key);
-/* A walk towards the root ends after so many directories: what a host knows of a shared store may be
- * of different ages, and form a loop. */
+/* A walk towards the root ends after so many directories: what a host knows of a shared store may
+ * be of different ages, and form a loop. */
 #define QFS_DEPTH_MAX 4096
 /* The key as a path, newly allocated. `directory` tells the key of a directory, borrowed; NULL: not
  * known, then the path begins with its number: "#12/c". */

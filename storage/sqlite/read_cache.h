@@ -33,7 +33,7 @@ void qfs_read_cache_free(QfsReadCache *read_cache);   /* accepts NULL */
 /* TRUE: *out_record is a new reference, or NULL if the key has no row. FALSE: it is to be read.
  * Outside of transactions only. */
 gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecord **out_record);
-/* What was read since the last find: a record, or the gap where a key has no row. Both are copied. */
+/* What was read since the last find: a record, or the gap where a key has no row. */
 void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
 void qfs_read_cache_note_gap(QfsReadCache *read_cache, const QfsGap *gap);
 

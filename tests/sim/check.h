@@ -45,7 +45,8 @@
  *       (N) sim_check_regress: storage_no_last_writer
  * - A record comes to a node after those of its chunks that are not settled.
  *       (N) sim_check_has_chunks: record_before_chunks, chunks_ack_at_one
- * - A value is not given another key, nor written to there, before its chunks are on stable storage.
+ * - A value is not given another key, nor written to there, before its chunks are on stable
+ *   storage.
  *       (E) sim_check_content, sim_walk_check: moved_chunks_not_synced
  * - Merging takes the greater of a total order: it is commutative, associative, idempotent.
  *       (N) sim_check_merge: ties_reversed, timestamps_signed, tombstone_loses_ties

@@ -58,7 +58,7 @@ typedef enum {
   ETCD_OK,
   ETCD_REFUSED,   /* certainly nothing was done: no connection, no leader, no permission */
   ETCD_UNKNOWN,   /* no reply: it was done, or is done later, or never */
-  ETCD_NO_SPACE,  /* etcd may have done a transaction all the same: the one that crossed the quota */
+  ETCD_NO_SPACE,  /* the transaction that crossed the quota may have been done all the same */
   ETCD_TOO_BIG,   /* nothing was done */
   ETCD_COMPACTED, /* the revision is not kept any more */
   ETCD_NOT_FOUND, /* the lease has ended, or the piece is absent; nothing was done */
