@@ -214,6 +214,23 @@ static void test_unacknowledged(void) {
   hand_free(hand);
 }
 
+static void test_doubtful_copy(void) {
+  /* Node 3 is away since just after a write: nobody knows whether what it wrote last was
+   * acknowledged. Then the row rots at node 2, and node 1 loses its disk. Node 3 has all that is
+   * left of the key. */
+  Hand *hand = hand_new(3, 3);
+  g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
+  hand_take_away(hand, 3);
+  hand_settle(hand, NODES(1, 2));
+  mem_disk_rot_row(hand->node[2].disk, "key");
+  hand_crash(hand, 1);
+  mem_disk_erase(hand->node[1].disk);
+  hand->away = 0;
+  hand_settle(hand, qfs_set_all(3));
+  hand_assert_value(hand, "key", "value");
+  hand_free(hand);
+}
+
 static void test_many_bad_rows(void) {
   /* The only node has more bad rows than one that is rebuilt: what is left can be read. */
   Hand *hand = hand_new(1, 1);
@@ -286,6 +303,7 @@ void directed_damage_add(void) {
   g_test_add_func("/damage/newest-copy-at-who-stood-in", test_stand_in);
   g_test_add_func("/damage/only-copy-at-who-returns", test_returning_holder);
   g_test_add_func("/damage/unacknowledged-copy-at-who-returns", test_unacknowledged);
+  g_test_add_func("/damage/doubtful-copy-is-the-last", test_doubtful_copy);
   g_test_add_func("/damage/many-bad-rows-of-the-only-node", test_many_bad_rows);
   g_test_add_func("/damage/chunk-without-a-good-copy", test_lost_chunk);
   g_test_add_func("/damage/record-without-a-good-copy", test_lost_record);

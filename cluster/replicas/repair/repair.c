@@ -140,19 +140,22 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
 }
 
 /* The newest copy at nodes that are not read (borrowed); NULL: there is none. What a node that is
- * catching up wrote last may never have been acknowledged, and does not count. */
+ * catching up wrote last may never have been acknowledged: it counts only if there is no other. */
 static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
-  QfsRecord *newest = NULL;
+  QfsRecord *certain = NULL, *doubtful = NULL;
   for (QfsNodeSet rest = work->asked & ~work->holders; rest != 0; rest &= rest - 1) {
     const QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsRecord *record = work->at[peer->index].record;
-    gboolean counts = record != NULL &&
-                      (peer->state == PEER_TRUSTED || record->seq <= qfs_catchup_from(c, peer) ||
-                       BROKEN(mend_takes_unacknowledged));
-    if (counts && qfs_record_compare(record, newest) > 0)
-      newest = record;
+    if (record == NULL)
+      continue;
+    const gboolean is_certain = peer->state == PEER_TRUSTED ||
+                                record->seq <= qfs_catchup_from(c, peer) ||
+                                BROKEN(mend_takes_unacknowledged);
+    QfsRecord **newest = is_certain ? &certain : &doubtful;
+    if (qfs_record_compare(record, *newest) > 0)
+      *newest = record;
   }
-  return newest;
+  return certain != NULL || BROKEN(mend_drops_doubtful_copy) ? certain : doubtful;
 }
 
 /* ---- bringing the holders to it ---- */
