@@ -71,7 +71,8 @@ struct SimFaults {
   SimRandom busy_dice;                     /* 0: nodes are never busy in this seed */
   /* the daemon's life that ended at rest last; 0: none, or it was looked at what followed */
   guint rested_run;
-  SimRandom hang_dice; /* 0: disks never hang */
+  QfsNodeSet out_at_rest; /* who was not in sync then */
+  SimRandom hang_dice;    /* 0: disks never hang */
   gboolean only_hangs;
 };
 

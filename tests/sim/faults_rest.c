@@ -11,6 +11,8 @@ void sim_faults_note_rest(Sim *sim) {
                             sim->asked_in == sim->run && qfs_coordinator_is_quiet(sim->coordinator);
   sim->faults->rested_run =
       is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 ? sim->run : 0;
+  if (is_quiet)
+    sim->faults->out_at_rest = ~qfs_coordinator_in_sync(sim->coordinator);
 }
 
 static void lose_one(Sim *sim, guint number) {
@@ -26,10 +28,11 @@ static void lose_one(Sim *sim, guint number) {
     sim_disk_damage(disk, how == 1 ? SIM_DAMAGE_DELETE : SIM_DAMAGE_OLD_COPY);
 }
 
-/* As many as may fail beside those that are broken already. */
+/* As many as may fail beside those that are broken already, or were left out for being slow. */
 static void lose_some(Sim *sim) {
+  const QfsNodeSet out = sim->faults->out_at_rest & qfs_set_all(sim->config.nodes);
   guint number;
-  while (qfs_set_size(sim->faults->broken) < sim_faults_survivable(sim)) {
+  while (qfs_set_size(sim->faults->broken | out) < sim_faults_survivable(sim)) {
     do
       number = 1 + sim_random_below(dice(sim), sim->config.nodes);
     while (qfs_set_has(sim->faults->broken, number));
