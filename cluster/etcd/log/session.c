@@ -44,6 +44,7 @@ static void forget_lease(EtcdSession *session) {
   session->is_ending = FALSE;
   etcd_drop(&session->of_lease);
   etcd_drop(&session->of_guard);
+  etcd_drop(&session->of_all_guards);
 }
 
 static void ask_for_lease(EtcdSession *session) {
@@ -67,9 +68,27 @@ static void extend(EtcdSession *session, const EtcdFuture *future) {
   session->renew_us = from_us + ttl_us / RENEWALS_PER_LEASE;
 }
 
+/* L5. A guard is put without the head, and its host may wait for this one (visibility.h V3). */
+static gboolean mirror_keeps_up(EtcdSession *session) {
+  if (session->of_all_guards == NULL) {
+    EtcdTxn *txn = etcd_txn_new();
+    etcd_get(txn->then, ETCD_GUARDS, etcd_end_of(ETCD_GUARDS).text)->keys_only = TRUE;
+    session->of_all_guards = etcd_mirror_ask(session->mirror, txn);
+  }
+  const EtcdReply *reply = etcd_mirror_await(session->mirror, &session->of_all_guards);
+  if (reply == NULL)
+    return FALSE;
+  const EtcdRow *guard;
+  for (guint i = 0; (guard = etcd_row(reply, 0, i)) != NULL; i++)
+    if (!BROKEN(etcd_renewal_without_guards) &&
+        !etcd_mirror_reach(session->mirror, guard->revision))
+      return FALSE;
+  etcd_drop(&session->of_all_guards);
+  return TRUE;
+}
+
 static gboolean is_renewal_due(EtcdSession *session) {
-  return etcd_now_us(session->mirror->io) >= session->renew_us &&
-         etcd_mirror_confirm(session->mirror, session->renew_us); /* L5 */
+  return etcd_now_us(session->mirror->io) >= session->renew_us && mirror_keeps_up(session);
 }
 
 static void keep_lease(EtcdSession *session, gboolean may_renew) {

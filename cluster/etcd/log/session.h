@@ -33,7 +33,7 @@ typedef struct {
   gint64 lease, renew_us;
   guint64 wanted_epoch, last_serial;
   gboolean is_ending;
-  EtcdFuture *of_lease, *of_guard;
+  EtcdFuture *of_lease, *of_guard, *of_all_guards;
 } EtcdSession;
 
 void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdConfig *config);

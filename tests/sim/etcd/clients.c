@@ -343,6 +343,10 @@ void clients_probe(Host *host) {
   submit(host->clients, ACTIONS, put);
 }
 
+void clients_read_probe(Host *host) {
+  submit(host->clients, ACTIONS, qfs_request_new(QFS_REQUEST_GET, "probe", NULL, NULL));
+}
+
 void clients_start(Host *host) {
   host->memory =
       g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)qfs_record_unref);

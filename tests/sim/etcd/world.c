@@ -156,6 +156,16 @@ static void check_recovery(World *world) {
   run_until_idle(world);
 }
 
+/* A new host can read, although the others have lost their watches and nobody commits. */
+static void check_newcomer(World *world) {
+  for (guint i = 1; i < world->n_machines; i++)
+    world->machines[i]->watch.func = NULL;
+  restart(world->machines, FALSE);
+  world->machines[0]->config.timeout_ms = 30000;
+  clients_read_probe(world->machines[0]);
+  run_until_idle(world);
+}
+
 /* After a failed request a piece may stay until the end of its session. */
 static void check_garbage(World *world) {
   while (!world->mix->is_calm && world->n_machines > 1)
@@ -200,6 +210,8 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
   world_at(&world, 300 * MS, inject_fault, &world);
   run_for(&world, mix->run_ms);
   check_recovery(&world);
+  if (!mix->is_calm)
+    check_newcomer(&world);
   if (mix->long_percent > 0)
     check_garbage(&world);
   world_clear(&world);

@@ -136,6 +136,7 @@ void clients_free(Host *host);
 void clients_listen(const QfsForeignWrite *writes, guint n, gpointer host);
 /* At the end of a run: a put, and a read of every long value. */
 void clients_probe(Host *host);
+void clients_read_probe(Host *host); /* a get of what that put wrote */
 void op_free(gpointer op);
 
 /* judge.c */
