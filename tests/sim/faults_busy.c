@@ -40,8 +40,9 @@ static void on_busy(Sim *sim, gpointer unused) {
     sim->node[i].busy_us = sim_random_range(&faults->busy_dice, most_us / 2, most_us);
   while (sim_random_percent(&faults->busy_dice, 60))
     cut_off_one(sim);
-  sim_after(sim, sim_random_spread(&faults->busy_dice, 500 * SIM_MS, 8 * SIM_SECOND), on_idle,
-            NULL);
+  const gint64 span_us = sim_random_spread(&faults->busy_dice, 500 * SIM_MS, 8 * SIM_SECOND);
+  sim->busy_until_us = sim->now_us + span_us;
+  sim_after(sim, span_us, on_idle, NULL);
 }
 
 void sim_faults_busy_start(Sim *sim) {
