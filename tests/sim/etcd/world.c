@@ -18,7 +18,7 @@ static const Mix mixes[] = {
     {"/etcd/one-key", 150, FALSE, 1, 0, 8000, 400, 1500,
      {[GET] = 25, [OPEN] = 60, [PUT] = 3, [PUT_AT] = 2, [CREATE] = 2, [SWAP] = 2, [APPEND] = 3,
       [UNLINK] = 1, [DELETE] = 2}},
-    {"/etcd/hot-reads", 100, FALSE, 1, 0, 5000, 100, 100, {[GET] = 5, [OPEN] = 190, [PUT] = 5}},
+    {"/etcd/hot-reads", 300, FALSE, 1, 0, 5000, 100, 100, {[GET] = 5, [OPEN] = 190, [PUT] = 5}},
     {"/etcd/many-keys", 100, FALSE, 12, 0, 5000, 200, 1500,
      {[GET] = 30, [OPEN] = 20, [LIST] = 5, [PUT] = 30, [CREATE] = 5, [DELETE] = 10}},
     {"/etcd/names", 100, FALSE, 2, 0, 5000, 200, 1500,
