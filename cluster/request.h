@@ -101,7 +101,7 @@ enum {
   /* only if the stored timestamp equals `if_timestamp` (0: absent): QFS_STALE, `record` */
   QFS_WRITE_IF_TIMESTAMP = 1 << 5,
   QFS_WRITE_DURABLE = 1 << 6,    /* acknowledged from stable storage */
-  QFS_WRITE_KEEP_SETID = 1 << 7, /* do not clear set-id bits */
+  QFS_WRITE_KEEP_SETID = 1 << 7, /* keep set-id bits and capabilities */
   /* the value is the staged object `object`, `staged_size` bytes (see STAGE) */
   QFS_WRITE_STAGED = 1 << 8,
   /* `data` goes into the not yet published object `object` at `offset`; no record changes. With a

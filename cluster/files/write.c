@@ -1,5 +1,6 @@
 /* write.c - WRITE and SETATTR: the next version of a file's bytes or attributes. */
 #include "cluster/files/rules.h"
+#include "storage/record/xattrs.h"
 
 #include <sys/stat.h>
 
@@ -114,6 +115,16 @@ static gboolean require_place(QfsTxn *txn) {
   return TRUE;
 }
 
+/* The writer's host may not have heard yet that another host gave the file privileges. */
+static void drop_privileges(QfsRecord *record) {
+  GBytes *rest;
+  gsize len;
+  record->attr.mode &= ~(guint32)(S_ISUID | ((record->attr.mode & S_IXGRP) ? S_ISGID : 0));
+  if (qfs_xattrs_find(record->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL &&
+      qfs_xattrs_change(record->xattrs, QFS_XATTR_CAPABILITY, NULL, 0, QFS_XATTR_SET, &rest) == 0)
+    qfs_set_bytes(&record->xattrs, rest);
+}
+
 /* The next version, still with the bytes of `base`. NULL: the rule is to return. */
 static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
@@ -134,7 +145,7 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   record->timestamp = timestamp;
   touch(record, request, TRUE);
   if (!(request->flags & QFS_WRITE_KEEP_SETID))
-    record->attr.mode &= ~(guint32)(S_ISUID | ((record->attr.mode & S_IXGRP) ? S_ISGID : 0));
+    drop_privileges(record);
   return record;
 }
 

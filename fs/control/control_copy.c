@@ -3,7 +3,7 @@
 
 #include "fs/control/control_private.h"
 #include "fs/kernel/fs_private.h"
-#include "fs/util/xattrs.h"
+#include "storage/record/xattrs.h"
 
 #include <string.h>
 

@@ -159,6 +159,10 @@ static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *vo
     voids = stay_behind_locked(fs, inode, write, voids);
   else if (inode != NULL && is_file(write->before) && is_file(write->after))
     file_changed_locked(fs, inode, write);
+  /* The kernel answers fgetxattr of an access list from its own copy, which has no timeout. */
+  if (inode != NULL && write->after != NULL &&
+      !g_bytes_equal(write->before->xattrs, write->after->xattrs))
+    return g_slist_prepend(voids, GSIZE_TO_POINTER(inode->ino));
   return qfs_coherence_forget_attr_locked(inode, voids);
 }
 

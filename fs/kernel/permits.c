@@ -1,7 +1,7 @@
 /* permits.c - see permits.h. */
 #include "fs/kernel/permits.h"
 #include "fs/util/acl.h"
-#include "fs/util/xattrs.h"
+#include "storage/record/xattrs.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -52,7 +52,7 @@ QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const Q
     return may_change(above, caller) ? QFS_OK : QFS_DENIED;
   /* write(2) takes capabilities from a program that it changes. */
   gsize len;
-  if (qfs_xattrs_find(file->xattrs, "security.capability", &len) != NULL)
+  if (qfs_xattrs_find(file->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL)
     return QFS_DENIED;
   return qfs_permits(file, caller, W_OK) ? QFS_OK : QFS_DENIED;
 }

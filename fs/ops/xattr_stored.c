@@ -17,7 +17,6 @@
 
 #define ATTEMPTS_MAX 16
 #define GROUPS_MAX 1024
-#define CAPABILITY "security.capability"
 
 /* The newest list; FALSE: the engine must be asked first. Referenced, NULL: none. Lock held. */
 static gboolean list_locked(QfsInode *inode, GBytes **out) {
@@ -126,7 +125,8 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
   /* The kernel asks for capabilities by itself, of a file that it has opened before. */
-  const gint64 since_us = g_strcmp0(name, CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
+  const gint64 since_us =
+      g_strcmp0(name, QFS_XATTR_CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
   if (inode != NULL && inode->blocked == 0 &&
       (!fs->is_shared || qfs_coherence_is_current_locked(fs, inode, since_us)) &&
       list_locked(inode, &list)) {
@@ -274,7 +274,7 @@ static void dropped(QfsCall *call, QfsRequest *request) {
 }
 
 gboolean qfs_stored_drop_capability_unlock(QfsCall *call) {
-  static const char name[] = CAPABILITY;
+  static const char name[] = QFS_XATTR_CAPABILITY;
   QfsInode *inode = call->inode;
   gsize len;
   if (inode->record == NULL || g_bytes_get_size(inode->record->xattrs) == 0 ||

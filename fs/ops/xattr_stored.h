@@ -4,7 +4,7 @@
 
 #include "fs/kernel/handle.h"
 #include "fs/kernel/notify.h"
-#include "fs/util/xattrs.h"
+#include "storage/record/xattrs.h"
 
 G_BEGIN_DECLS
 

@@ -1,6 +1,6 @@
 /* acl.c - see acl.h. */
 #include "fs/util/acl.h"
-#include "fs/util/xattrs.h"
+#include "storage/record/xattrs.h"
 
 #include <string.h>
 #include <sys/stat.h>

@@ -2,8 +2,8 @@
  * give them. */
 #include "fs/kernel/permits.h"
 #include "fs/util/acl.h"
-#include "fs/util/xattrs.h"
 #include "fuzz.h"
+#include "storage/record/xattrs.h"
 
 static gboolean is_member(gid_t gid, gconstpointer user_data) {
   return gid % 2 == 0;

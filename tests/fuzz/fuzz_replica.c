@@ -5,12 +5,12 @@
  * entry of the redo log.
  */
 #include "cluster/value_layout.h"
-#include "fs/util/xattrs.h"
 #include "fuzz.h"
 #include "storage/log/redo.h"
 #include "storage/log/write_buffer.h"
 #include "storage/record/checksum.h"
 #include "storage/record/spans.h"
+#include "storage/record/xattrs.h"
 #include "storage/sqlite/connection.h"
 #include "storage/sqlite/row.h"
 #include "tests/unit/remove_tree.h"

@@ -4,6 +4,7 @@ Prints "ok - TEXT" or "not ok - TEXT" for each case. A case gets a new directory
 """
 import concurrent.futures
 import contextlib
+import ctypes
 import errno
 import fcntl
 import mmap
@@ -124,6 +125,41 @@ def attributes(a, b):
         same(os.getxattr(b / "f", "user.x"), b"%d" % i)
         os.utime(a / "f", (i, i))
         same((b / "f").stat().st_mtime, i)
+
+
+@case
+def capabilities(a, b):
+    """a user's write takes away the capabilities that the other host has just given to a program"""
+    if os.getuid() != 0:
+        return
+    setfsuid = ctypes.CDLL(None).setfsuid
+    with raw(b / "f", "w+b") as file:
+        for _ in range(30):
+            file.write(b"v")
+            os.setxattr(a / "f", "security.capability", struct.pack("<5I", 0x2000001, 128, 0, 0, 0))
+            setfsuid(NOBODY)
+            try:
+                file.write(b"v")
+            finally:
+                setfsuid(0)
+            same(os.listxattr(a / "f"), [])
+
+
+@case
+def access_list_of_open_file(a, b):
+    """an open file shows the access list that the other host has set, a moment later"""
+    name = "system.posix_acl_access"
+    (a / "f").write_bytes(b"v")
+    with raw(b / "f") as file:
+        for allowed in (4, 2):
+            entries = (1, 7, -1), (2, allowed, 1234), (4, 0, -1), (16, 7, -1), (32, 0, -1)
+            value = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *e) for e in entries)
+            warm(os.getxattr, file.fileno(), name)
+            os.setxattr(a / "f", name, value)
+            deadline = time.monotonic() + 30
+            while outcome(os.getxattr, file.fileno(), name) != value:
+                assert time.monotonic() < deadline
+                time.sleep(0.01)
 
 
 @case

@@ -460,15 +460,16 @@ static void test_shared(void) {
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
       "this host lost its locks on 2 files; changes wait until host1:/kv answers or its lease ends",
-      "end or restart the programs that hold locks in this mount");
+      "end or restart the programs that held them; .quorumfs/log names those that have noticed");
   status = shared();
   status->shared->db_bytes = 85;
   status->shared->quota_bytes = 100;
   status->shared->revision = 7;
-  assert_verdict(
-      status, CONTROL_DEGRADED, "etcd uses 85% of its quota",
-      "etcdctl compact --physical 7; etcdctl defrag --cluster && etcdctl alarm disarm|if that "
-      "frees too little: restart the members with a higher --quota-backend-bytes, and do it again");
+  assert_verdict(status, CONTROL_DEGRADED, "etcd uses 85% of its quota",
+                 "etcdctl compact --physical 7; etcdctl defrag --cluster && etcdctl alarm disarm|"
+                 "if etcd has users: run that as its user root|"
+                 "if that frees too little: restart the members with a higher "
+                 "--quota-backend-bytes, and do it again");
 }
 
 int main(int argc, char **argv) {

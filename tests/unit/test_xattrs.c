@@ -1,7 +1,7 @@
 /* test_xattrs.c - the list of extended attributes as bytes, and what access lists and modes make of
  * each other. */
 #include "fs/util/acl.h"
-#include "fs/util/xattrs.h"
+#include "storage/record/xattrs.h"
 
 #include <errno.h>
 #include <string.h>

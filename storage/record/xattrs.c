@@ -1,5 +1,5 @@
 /* xattrs.c - see xattrs.h. */
-#include "fs/util/xattrs.h"
+#include "storage/record/xattrs.h"
 
 #include <errno.h>
 #include <string.h>

@@ -18,6 +18,9 @@ G_BEGIN_DECLS
 #define QFS_XATTRS_MAX 131072
 #define QFS_XATTR_NAMES_MAX 65536
 
+/* The privileges of a program, capabilities(7). */
+#define QFS_XATTR_CAPABILITY "security.capability"
+
 typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
 
 /* The value in it, NULL: there is none. Borrowed from `list` (which may be NULL). */
