@@ -155,7 +155,15 @@ static QfsStatus make_pieces(EtcdUpload *upload) {
   return is_too_big && !etcd_has_bucket(upload->io) ? QFS_TOO_BIG : QFS_OK;
 }
 
+/* U4. */
+static gboolean may_store(const EtcdUpload *upload) {
+  return etcd_now_us(upload->io) < upload->session->valid_until_us ||
+         BROKEN(etcd_piece_after_lease);
+}
+
 static const EtcdReply *store(EtcdUpload *upload, Piece *piece) {
+  if (piece->future == NULL && !may_store(upload))
+    return NULL;
   if (piece->data == NULL)
     piece->data = g_byte_array_free_to_bytes(g_steal_pointer(&piece->filling));
   if (piece->future == NULL)
@@ -184,7 +192,7 @@ gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
 }
 
 gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload) {
-  return upload->phase == STORING ? etcd_has_bucket(upload->io)
+  return upload->phase == STORING ? etcd_has_bucket(upload->io) && may_store(upload)
                                   : etcd_download_awaits_bucket(upload->base);
 }
 

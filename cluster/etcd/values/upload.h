@@ -5,6 +5,8 @@
  *  U2. A piece has the session in its name, and only a commit of that session names it. So after
  *      the end of a session its other pieces are garbage.
  *  U3. The commit lists the pieces that it replaces as garbage.
+ *  U4. A piece is sent only while the lease certainly lasts. A host that wakes after its session
+ *      was swept would leave pieces that nobody looks for.
  *
  * Threading: the thread of the environment.
  */

@@ -379,6 +379,12 @@ void judge_event(const QfsChange *change, gpointer data) {
 
 /* ---- J7; clients_probe has read the values ---- */
 
+/* Nobody looks for pieces of a session that was swept. */
+void judge_piece(const World *world, const char *name) {
+  const EtcdKey guard = etcd_key(ETCD_GUARDS, g_ascii_strtoull(name, NULL, 16));
+  g_assert_nonnull(server_value(world->server, guard.text, world->server->revision));
+}
+
 static guint count_pieces(const World *world, QfsObjectId object) {
   g_autoptr(GArray) rows =
       server_rows(world->server, etcd_object_table(ETCD_REGIONS, object).text, G_MAXINT64);

@@ -236,6 +236,7 @@ static void compact(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer data)
 }
 
 static void piece_put(EtcdEnv *env, const char *name, GBytes *bytes, EtcdDone done, gpointer data) {
+  judge_piece(((Host *)env)->world, name);
   send_message(
       env, (Message){PIECE_PUT, done, data, .name = g_strdup(name), .data = g_bytes_ref(bytes)});
 }

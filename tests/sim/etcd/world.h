@@ -150,6 +150,7 @@ void judge_answer(Op *op);
 /* `record` (NULL: there is none) was shown from memory. */
 void judge_remembered(World *world, const char *key, const QfsRecord *record);
 void judge_event(const QfsChange *change, gpointer host);
+void judge_piece(const World *world, const char *name); /* a host sends it to the bucket */
 void judge_garbage(World *world);
 /* What is at `key` at `revision`; a new reference, or NULL. */
 QfsRecord *judge_record(const World *world, const char *key, gint64 revision);
