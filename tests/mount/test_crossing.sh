@@ -68,6 +68,8 @@ done
 is "$(cat "$work/differences")" "" "and tail -f shows each of them once"
 
 crosses "what is written in every way is read in every way" "$mnt/crossed" --seconds "$seconds" --quorumfs "$QUORUMFS"
+shows_half() { [ "$(cat "$mnt/stopped")" = half ]; }
+within 30 shows_half # it takes 10 s, and a smaller run comes here sooner
 is "$(cat "$mnt/stopped")" half "the value before a \`>\` that stands still is given up after a while"
 kill -KILL "$stopped"
 wait "$stopped" 2>/dev/null
