@@ -399,13 +399,13 @@ static gboolean majority_answers(const Sim *sim) {
 }
 
 /* Its deadline, or as much again while nodes are given up; not so when a majority can't be reached.
- * Disks that hang are waited for, and so is a majority on a busy machine. */
+ * Disks that hang are waited for, and so is a majority that is slow. */
 static void check_in_time(const SimClient *client) {
   Sim *sim = client->sim;
   const gint64 timeout_us = (gint64)sim->config.timeout_ms * SIM_MS;
   const gint64 took_us = sim->now_us - CLAMP(sim->hung_until_us, client->asked_us, sim->now_us);
   const gboolean in_time = took_us <= timeout_us + DEADLINE_SLACK_US;
-  const gint64 counted_us = MIN(took_us, MAX(sim->now_us - sim->busy_until_us, 0));
+  const gint64 counted_us = MIN(took_us, MAX(sim->now_us - sim->slow_until_us, 0));
   SIM_CHECK(sim,
             in_time || (counted_us <= 2 * timeout_us + DEADLINE_SLACK_US && majority_answers(sim)),
             "%s was answered after %" G_GINT64_FORMAT " us", sim_op_text(client->op), took_us);

@@ -72,6 +72,8 @@ static guint copies(Sim *sim, const SimLink *link) {
   if (link->cut ||
       (link->loss_percent > 0 && sim_random_percent(&sim->random, link->loss_percent))) {
     sim->result->lost++;
+    if (!link->cut) /* a node that answers only its heartbeats looks like one with a slow disk */
+      sim->slow_until_us = MAX(sim->slow_until_us, sim->now_us);
     return 0;
   }
   gboolean twice =

@@ -41,7 +41,7 @@ static void on_busy(Sim *sim, gpointer unused) {
   while (sim_random_percent(&faults->busy_dice, 60))
     cut_off_one(sim);
   const gint64 span_us = sim_random_spread(&faults->busy_dice, 500 * SIM_MS, 8 * SIM_SECOND);
-  sim->busy_until_us = sim->now_us + span_us;
+  sim->slow_until_us = sim->now_us + span_us;
   sim_after(sim, span_us, on_idle, NULL);
 }
 

@@ -131,7 +131,7 @@ struct Sim {
   gboolean loss_accepted;
   gboolean collect_forced; /* tombstones are collected whatever their age */
   gint64 hung_until_us;    /* some disk hung last then */
-  gint64 busy_until_us;    /* all disks were slow last then */
+  gint64 slow_until_us;    /* nodes were slow last then, or seemed so behind a lossy link */
   guint power_losses;
   gint64 first_power_loss_us;
 
