@@ -122,9 +122,9 @@ GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) 
   return NULL;
 }
 
-gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed) {
+gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed) {
   const QfsChunk *chunk = &placed->chunk;
-  g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, NULL);
+  g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, out_failed);
   return bytes != NULL && placed->checksum == qfs_chunk_checksum(chunk->object, chunk->index,
                                                                  chunk->version, chunk->seq, bytes);
 }

@@ -63,8 +63,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)
 /* NULL: the file is not there, ends before, or can't be read; with *out_failed (may be NULL) in the
  * last case. */
 GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed);
-/* Are the bytes there as they were written? */
-gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed);
+/* Are the bytes there as they were written? *out_failed as above. */
+gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed);
 
 /* From here on it is a writer's. FALSE: what is there can't be opened. *out_damage: `named` blocks
  * at least have to be there, and are not; else NULL. */

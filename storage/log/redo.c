@@ -355,13 +355,21 @@ static gboolean take_intent(const guint8 **from, const guint8 *end, GPtrArray *o
   return TRUE;
 }
 
-static gboolean take_parts(const guint8 *from, const guint8 *end, QfsBlocks *blocks,
+/* Where the bytes of logged chunks are. Bytes that are missing end the log: power failed before
+ * they were written. Bytes that can't be read say nothing of the kind. */
+typedef struct {
+  QfsBlocks *blocks;
+  gboolean failed;
+} ChunkSource;
+
+static gboolean take_parts(const guint8 *from, const guint8 *end, ChunkSource *source,
                            QfsChanges *out) {
   while (from < end) {
     const guint32 kind = kind_at(from, end);
     if (kind == KIND_CHUNK) {
       take_chunk(&from, out->chunks);
-      if (!qfs_blocks_has(blocks, &g_array_index(out->chunks, QfsPlaced, out->chunks->len - 1)) &&
+      const QfsPlaced *placed = &g_array_index(out->chunks, QfsPlaced, out->chunks->len - 1);
+      if (!qfs_blocks_has(source->blocks, placed, &source->failed) &&
           !BROKEN(storage_entry_without_bytes))
         return FALSE;
     } else if (kind == KIND_INTENT ? !take_intent(&from, end, out->intents)
@@ -373,9 +381,9 @@ static gboolean take_parts(const guint8 *from, const guint8 *end, QfsBlocks *blo
 }
 
 /* What one entry has, all or nothing. */
-static gboolean take_entry(const guint8 *entry, gsize len, QfsBlocks *blocks, QfsChanges *out) {
+static gboolean take_entry(const guint8 *entry, gsize len, ChunkSource *source, QfsChanges *out) {
   const guint records = out->records->len, chunks = out->chunks->len, intents = out->intents->len;
-  if (take_parts(entry + HEAD_BYTES, entry + len, blocks, out))
+  if (take_parts(entry + HEAD_BYTES, entry + len, source, out))
     return TRUE;
   g_ptr_array_set_size(out->records, (int)records);
   g_array_set_size(out->chunks, chunks);
@@ -384,7 +392,7 @@ static gboolean take_entry(const guint8 *entry, gsize len, QfsBlocks *blocks, Qf
 }
 
 /* The entry at `at`; FALSE: there is none that counts. */
-static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, QfsBlocks *blocks,
+static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkSource *source,
                            QfsChanges *out) {
   if (size - redo->at < HEAD_BYTES)
     return FALSE;
@@ -393,7 +401,7 @@ static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, QfsBlo
   if (len > MIN(size - redo->at, ENTRY_MAX_BYTES) || len == HEAD_BYTES)
     return FALSE;
   const guint64 sum = get_u64(entry + 4);
-  if (sum != sum_of(entry, len, redo->chain) || !take_entry(entry, len, blocks, out))
+  if (sum != sum_of(entry, len, redo->chain) || !take_entry(entry, len, source, out))
     return FALSE;
   redo->at += len;
   redo->chain = sum;
@@ -410,7 +418,8 @@ gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChange
     return FALSE;
   gsize size = 0;
   const guint8 *data = g_bytes_get_data(bytes, &size);
-  while (next_entry(redo, data, size, blocks, changes)) {
+  ChunkSource source = {blocks, FALSE};
+  while (next_entry(redo, data, size, &source, changes)) {
   }
-  return TRUE;
+  return !source.failed || BROKEN(storage_redo_ends_at_read_error);
 }

@@ -42,7 +42,8 @@ void qfs_redo_free(QfsRedo *redo); /* accepts NULL */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
 
 /* Appends what the file has under this salt to `changes`, with the bytes of chunks in `blocks`, and
- * goes on behind it. A file that is not there has nothing. FALSE: it is there and can't be read. */
+ * goes on behind it. A file that is not there has nothing. FALSE: it is there and can't be read,
+ * or the bytes of a chunk can't. */
 gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
 /* After loading, for who appends: takes away what is behind the last entry (R4). Until that is
  * possible nothing can be appended. */

@@ -5,12 +5,24 @@
 
 #include "history.h"
 
+static gboolean has_blocked_key(const Sim *sim) {
+  for (guint i = 0; i < sim->history->keys->len; i++) {
+    const SimKey *key = g_ptr_array_index(sim->history->keys, i);
+    if (qfs_coordinator_is_blocked(sim->coordinator, key->name))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* A store that closes waits for no node, also if keys do. */
 void sim_faults_note_rest(Sim *sim) {
   const gboolean is_quiet = sim->coordinator != NULL &&
                             qfs_coordinator_is_serving(sim->coordinator) &&
                             sim->asked_in == sim->run && qfs_coordinator_is_quiet(sim->coordinator);
   sim->faults->rested_run =
-      is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 ? sim->run : 0;
+      is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 && !has_blocked_key(sim)
+          ? sim->run
+          : 0;
   if (is_quiet)
     sim->faults->out_at_rest = ~qfs_coordinator_in_sync(sim->coordinator);
 }

@@ -195,6 +195,22 @@ static void death_takes_nothing(Fixture *fixture, gconstpointer data) {
   end_left(&left);
 }
 
+/* Bytes that can't be read are not missing: the log does not end there, the replica fails. */
+static void read_error_ends_no_log(Fixture *fixture, gconstpointer data) {
+  put_filled(fixture->replica, 0, 1, 'a');
+  put_text(fixture->replica, "k", 1, 1, "after");
+  Fixture left = fixture_after_death(fixture);
+  fault.unreadable = "-data";
+  g_autoptr(GError) error = NULL;
+  g_assert_null(qfs_sqlite_replica_open(left.dir, 3, TRUE, FALSE, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
+  fault_vfs_reset();
+  fixture_open(&left);
+  assert_filled(left.replica, 0, 1, 'a');
+  assert_text(left.replica, "k", "after");
+  end_left(&left);
+}
+
 /* A loss of power may leave an entry of the log without the bytes that it names: it does not count
  * then, nor does what follows. */
 static void entry_without_bytes_is_none(Fixture *fixture, gconstpointer data) {
@@ -564,6 +580,7 @@ int main(int argc, char **argv) {
   ADD_BLOCKS("versions-in-front-and-in-tables-are-merged", versions_are_merged);
   ADD_BLOCKS("death-takes-nothing", death_takes_nothing);
   ADD_BLOCKS("entry-without-bytes-is-none", entry_without_bytes_is_none);
+  ADD_BLOCKS("read-error-ends-no-log", read_error_ends_no_log);
   ADD_BLOCKS("tables-wait-for-bytes", tables_wait_for_bytes);
   ADD_BLOCKS("removed-chunk's-block-is-used-again-once-that-is-durable", blocks_are_used_again);
   ADD_BLOCKS("replaced-bytes-leave", replaced_bytes_leave);
