@@ -51,6 +51,7 @@ const char *sim_fault_name(guint kind); /* NULL: no such kind */
 gboolean sim_all_is_well(Sim *sim);
 /* The same of those nodes that no fault holds. */
 gboolean sim_all_is_well_but_held(Sim *sim);
+gboolean sim_has_quorum(Sim *sim); /* as the status tells it; the daemon is up */
 /* By command: what only these nodes may have is given up. They return empty. */
 void sim_faults_evict(Sim *sim, QfsNodeSet nodes);
 /* One node is closed and given up, until sim_faults_stop. */

@@ -133,6 +133,14 @@ gboolean sim_all_is_well(Sim *sim) {
   return are_well(sim, qfs_set_all(sim->nodes_n));
 }
 
+gboolean sim_has_quorum(Sim *sim) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(sim->coordinator, status);
+  const gboolean quorum = status->quorum;
+  qfs_engine_status_free(status);
+  return quorum;
+}
+
 gboolean sim_all_is_well_but_held(Sim *sim) {
   return are_well(sim, qfs_set_all(sim->nodes_n) & ~sim->faults->held);
 }

@@ -19,20 +19,13 @@ static void hang(Sim *sim, guint number, gint64 until_us) {
   sim->hung_until_us = MAX(sim->hung_until_us, node->hangs_until_us);
 }
 
-static gboolean has_quorum(Sim *sim) {
-  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  qfs_coordinator_status(sim->coordinator, status);
-  const gboolean quorum = status->quorum;
-  qfs_engine_status_free(status);
-  return quorum;
-}
-
 static void on_hang(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
   SimRandom *dice = &faults->hang_dice;
   if (!faults->active)
     return;
-  SIM_CHECK(sim, !sim_faults_only_hangs(sim) || has_quorum(sim), "no quorum, for slowness alone");
+  SIM_CHECK(sim, !sim_faults_only_hangs(sim) || sim_has_quorum(sim),
+            "no quorum, for slowness alone");
   const gint64 until_us = sim->now_us + sim_random_spread(dice, 20 * SIM_MS, 12 * SIM_SECOND);
   const guint share = 10 + sim_random_below(dice, 91); /* in percent */
   SIM_TRACE(sim, "fault: %s", sim_fault_name(FAULT_HANG));

@@ -5,13 +5,14 @@
 
 #include "history.h"
 
-static gboolean has_blocked_key(const Sim *sim) {
+/* The first key that waits for a node; NULL: none does. */
+static const char *blocked_key(const Sim *sim) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (qfs_coordinator_is_blocked(sim->coordinator, key->name))
-      return TRUE;
+      return key->name;
   }
-  return FALSE;
+  return NULL;
 }
 
 /* A store that closes waits for no node, also if keys do. */
@@ -20,7 +21,7 @@ void sim_faults_note_rest(Sim *sim) {
                             qfs_coordinator_is_serving(sim->coordinator) &&
                             sim->asked_in == sim->run && qfs_coordinator_is_quiet(sim->coordinator);
   sim->faults->rested_run =
-      is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 && !has_blocked_key(sim)
+      is_quiet && qfs_coordinator_waits_for(sim->coordinator) == 0 && blocked_key(sim) == NULL
           ? sim->run
           : 0;
   if (is_quiet)
@@ -67,11 +68,8 @@ void sim_faults_check_rest(Sim *sim) {
   if (faults->rested_run == 0 || sim->run == faults->rested_run || !sim_daemon_is_up(sim) ||
       !qfs_coordinator_is_serving(sim->coordinator))
     return;
-  for (guint i = 0; i < sim->history->keys->len && !sim->options.unlimited; i++) {
-    const SimKey *key = g_ptr_array_index(sim->history->keys, i);
-    SIM_CHECK(sim, !qfs_coordinator_is_blocked(sim->coordinator, key->name),
-              "%s is not available, though the store was at rest", key->name);
-  }
+  const char *key = sim->options.unlimited ? NULL : blocked_key(sim);
+  SIM_CHECK(sim, key == NULL, "%s is not available, though the store was at rest", key);
   faults->rested_run = 0;
 }
 

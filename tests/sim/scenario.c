@@ -284,20 +284,12 @@ static void accept_loss(Sim *sim) {
   wait_for_intents(sim);
 }
 
-/* A node that was needed stays in sync while it is cut off, and has yet to be heard again. */
-static gboolean has_quorum(Sim *sim) {
-  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  qfs_coordinator_status(sim->coordinator, status);
-  const gboolean quorum = status->quorum;
-  qfs_engine_status_free(status);
-  return quorum;
-}
-
 /* All settled, all in sync, owners agree. FALSE: it waits for good, and that is right. */
 static gboolean come_to_rest(Sim *sim, const char *when) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   gint64 scrub_us = sim->now_us;
-  while (!sim_all_is_well(sim) || !has_quorum(sim)) {
+  /* A node that was needed stays in sync while it is cut off, and has yet to be heard again. */
+  while (!sim_all_is_well(sim) || !sim_has_quorum(sim)) {
     /* Where everything is read from time to time, no command is needed. */
     if (sim->config.scrub_period_s == 0 && sim->now_us >= scrub_us &&
         sim_faults_rows_are_bad(sim)) {
