@@ -53,7 +53,7 @@ static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
 
 GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
   const QfsInode *inode = handle->inode;
-  if (offset == 0 && handle->next_offset != 0) { /* another pass */
+  if (offset == 0 && handle->has_read) { /* another pass */
     handle->next_offset = 0;
     return qfs_handle_unpin_locked(handle, NULL);
   }

@@ -15,8 +15,8 @@
  *       published is not undone by it: then the handle writes in place, too.
  *   H3. Only read(2) by a `pinned` handle sees the pinned version; a page fill (a READ without lock
  *       owner: mmap, page cache) always gets the newest, so cached pages never hold an old version
- *       on purpose. Its first read(2) pins anew what who opens the file then would get. The pin
- *       ends when its sequential pass reached the end, reads elsewhere, or pauses for QFS_PIN_US.
+ *       on purpose. Its first read(2) pins anew what who opens the file then would get; a later
+ *       pass pins the newest version. The pin ends when its sequential pass reached the end, reads elsewhere, or pauses for QFS_PIN_US.
  *
  * Threading: fields by fs->lock; functions as named.
  */
@@ -78,6 +78,7 @@ struct QfsHandle {
   QfsRecord *pin;  /* NULL: pinned to "empty" */
   gint64 pin_until_us;
   guint64 next_offset; /* where a sequential pass goes on */
+  gboolean has_read;   /* read(2) was answered: it is no longer one who opens the file */
 
   QfsRecord *seen;    /* read_version.h: what was read since offset 0, with O_DIRECT */
   gboolean seen_more; /* ... and something else, too */

@@ -205,7 +205,7 @@ static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
 
 /* Who has opened the file, and is about to read it. */
 static gboolean begins_to_read(const QfsHandle *handle, pid_t thread) {
-  return handle->kind == QFS_HANDLE_READER && handle->pinned && handle->next_offset == 0 &&
+  return handle->kind == QFS_HANDLE_READER && handle->pinned && !handle->has_read &&
          handle->thread == thread && g_get_monotonic_time() < handle->pin_until_us;
 }
 

@@ -108,6 +108,7 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
 static GSList *advance_locked(QfsHandle *handle, gboolean pinned, guint64 offset, gsize got,
                               gsize asked) {
   handle->next_offset = offset + got;
+  handle->has_read = TRUE;
   if (!pinned || !handle->pinned)
     return NULL;
   handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
@@ -174,7 +175,7 @@ static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) 
     return FALSE;
   if (!handle->pinned)
     return call->offset == 0 || call->offset == handle->next_offset;
-  return handle->next_offset == 0 && call->offset == 0 &&
+  return !handle->has_read && call->offset == 0 &&
          (qfs_meeting_whole_locked(handle->inode, out_record) || handle->pin == NULL ||
           g_get_monotonic_time() >= handle->pin_until_us);
 }
@@ -296,6 +297,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   if (fast) {
     qfs_record_ref(record);
     qfs_meeting_active_locked(handle);
+    handle->has_read |= !fill;
     if (fill)
       qfs_pages_fill_locked(inode);
     note_reading_locked(fs, handle);

@@ -275,6 +275,25 @@ def readers():
     point(got == [b"new", b"new"], "and who begins to read when it is over the new one at once", got)
 
 
+def another_pass_beside_a_writer():
+    seen = []
+    for old in b"old", b"":
+        for flags in 0, os.O_DIRECT:
+            write("pass", old)
+            writer = os.open("pass", os.O_WRONLY | os.O_TRUNC)  # so the reader is one that pins
+            reader = os.open("pass", os.O_RDONLY | flags)
+            os.close(writer)
+            write("pass", old)
+            os.pread(reader, 4096, 0)
+            writer = os.open("pass", os.O_WRONLY | os.O_TRUNC)
+            for piece in b"ne", b"w":
+                os.write(writer, piece)
+            seen.append(os.pread(reader, 4096, 0))
+            os.close(writer)
+            os.close(reader)
+    point(seen == [b"new"] * 4, "who reads from the beginning again sees what a `>` has written so far", seen)
+
+
 def replaced_before_the_first_read():
     late = 0
     for _ in range(300 // SMALLER):
@@ -528,7 +547,7 @@ def watched():
     os.close(fd)
 
 
-for part in (puts, attributes, names, not_in_the_store, numbers, readers, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
+for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
     os.chdir(top)
     part()
 print("finished", flush=True)
