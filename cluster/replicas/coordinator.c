@@ -330,14 +330,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   peer->state = PEER_KNOWN;
   qfs_rest_learn(c, &peer->meta);
   qfs_rest_tell_woken(c, QFS_NODE_BIT(peer->index));
-  if (c->view_known && !c->serving && peer->meta.has_view &&
-      qfs_set_has(c->view.in_sync, peer->index)) { /* a member that came late */
-    if (!qfs_recovery_is_degraded(c)) /* there it may be too new for who begins: degraded_start.c */
-      c->settled = MAX(c->settled, peer->meta.settled);
-    c->last_seq = MAX(c->last_seq, peer->meta.settled);
-    c->clock.last = MAX(c->clock.last, peer->meta.ceiling);
-    c->next_number = MAX(c->next_number, peer->meta.numbers);
-  }
+  qfs_recovery_meet_latecomer(c, peer);
   if (c->view_known)
     qfs_peer_judge(c, peer);
   c->view_dirty = TRUE;

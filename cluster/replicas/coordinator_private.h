@@ -58,6 +58,7 @@ struct QfsCoordinator {
   gint64 view_changed_us; /* when the in-sync set changed last */
   guint64 base_epoch;     /* of the view that brought the base set and the layout */
   guint64 set_after;      /* later operations were sent under the present holders */
+  guint64 chosen_epoch;   /* of the view that the start found */
   guint64 first_epoch;    /* of this coordinator's life */
   guint64 epoch_seen;     /* the greatest that was ever seen or proposed */
 

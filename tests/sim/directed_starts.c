@@ -479,7 +479,36 @@ static void test_degraded_start_cut_off(void) {
   hand_free(hand);
 }
 
+static gboolean is_in_sync(Hand *hand, gconstpointer node) {
+  return !hand_is_without(hand, node);
+}
+
+static void test_latecomer_with_newer_view(void) {
+  /* Node 1 has left the in-sync set. The next start meets it alone, and node 3 is evicted: by node
+   * 1's view all are in sync. Then node 2 comes, which knows better. */
+  Hand *hand = hand_new(3, 2);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
+  g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(3));
+  hand_take_away(hand, 1);
+  for (guint i = 0; i < 3; i++) {
+    g_assert_cmpint(hand_put(hand, i == 0 ? key : "other", "new"), ==, QFS_OK);
+    hand_settle(hand, NODES(2, 3));
+  }
+  hand_kill(hand);
+  hand->away = NODES(2, 3);
+  g_assert_false(hand_start(hand));
+  g_assert_cmpint(hand_act(hand, 3, QFS_NODE_EVICT), ==, QFS_OK);
+  hand_run(hand, HAND_SECOND);
+  hand->away = NODES(3);
+  hand_run_until(hand, is_in_sync, GUINT_TO_POINTER(1));
+  g_assert_cmpmem(g_bytes_get_data(hand_row(hand, 1, key)->tail, NULL), 3, "new", 3);
+  hand_assert_value(hand, key, "new");
+  hand_free(hand);
+}
+
 void directed_starts_add(void) {
+  g_test_add_func("/starts/latecomer-with-a-newer-view", test_latecomer_with_newer_view);
   g_test_add_func("/starts/degraded-start-that-is-cut-off", test_degraded_start_cut_off);
   g_test_add_func("/starts/what-is-found-is-completed-first", test_found_is_completed);
   g_test_add_func("/starts/marks-follow-who-returns", test_marks_follow);

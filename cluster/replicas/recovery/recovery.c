@@ -64,6 +64,7 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   c->view = *view;
   c->view_known = c->view_stable = TRUE;
   c->view_proven = FALSE;
+  c->chosen_epoch = view->epoch;
   guint64 ceiling = 0, numbers = QFS_ROOT_NUMBER;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
@@ -132,6 +133,28 @@ static gboolean choose_view(QfsCoordinator *c) {
   }
   adopt_view(c, newest);
   return TRUE;
+}
+
+/* A start may have chosen an old view, because the nodes with newer ones were away or evicted. What
+ * was settled under a newer view is not at the members of the old one. So the start chooses again.
+ * If it has built on the old view already, it keeps that view's settled mark, too. */
+void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
+  if (!c->view_known || c->serving || !peer->meta.has_view)
+    return;
+  const gboolean knows_more =
+      peer->meta.view.epoch > c->chosen_epoch && !BROKEN(newer_view_of_latecomer_ignored);
+  if (knows_more && !peer->evicted && c->first_epoch == 0) {
+    c->view_known = FALSE;
+    return;
+  }
+  if (!qfs_set_has(c->view.in_sync, peer->index))
+    return;
+  /* In a degraded start the mark may be too new for who begins: degraded_start.c. */
+  if (!knows_more && !qfs_recovery_is_degraded(c))
+    c->settled = MAX(c->settled, peer->meta.settled);
+  c->last_seq = MAX(c->last_seq, peer->meta.settled);
+  c->clock.last = MAX(c->clock.last, peer->meta.ceiling);
+  c->next_number = MAX(c->next_number, peer->meta.numbers);
 }
 
 gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,

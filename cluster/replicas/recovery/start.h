@@ -6,6 +6,8 @@
 G_BEGIN_DECLS
 
 void qfs_recovery_consider(QfsCoordinator *c);
+/* The node has told what it remembers, perhaps after the start has chosen a view. */
+void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer);
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer);
 void qfs_recovery_view_done(QfsCoordinator *c);
 void qfs_recovery_free(QfsCoordinator *c);
