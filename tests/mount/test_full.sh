@@ -80,8 +80,9 @@ except OSError as error:
 END
 { read -r error && read -r first; } < <(python3 "$work/fill.py" "$mnt" first)
 is "$error" "No space left on device" "small values fill the disk, too ($first)"
-cannot_write() { "$QUORUMFS" status "$mnt" | grep -q "^CANNOT WRITE: the disks are full"; }
-passes "status tells it" within 10 cannot_write
+# The nodes cut their logs after a refusal, which may make room for a few more short values.
+status_says() { "$QUORUMFS" status "$mnt" | grep -qE "$1"; }
+passes "status tells it" within 10 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
 is "$(find "$mnt" -name 'first*' -delete 2>&1)" "" "each of them can be deleted"
 { read -r error && read -r second; } < <(python3 "$work/fill.py" "$mnt" second)
 passes "and as good as as many be written again ($second)" test "$second" -gt $((first * 3 / 4))
@@ -89,6 +90,8 @@ passes "and as good as as many be written again ($second)" test "$second" -gt $(
 # The last byte is taken by somebody else, who goes on to take what deletes make free.
 take_all() { cat /dev/zero >>"$work/disk/other" 2>/dev/null; [ "$(stat -f -c %a "$work/disk")" -eq 0 ]; }
 passes "another program fills the disk" within 20 take_all
+cannot_write() { take_all && ! echo x 2>/dev/null >"$mnt/refused" && status_says "^CANNOT WRITE: the disks are full"; }
+passes "status says that nothing can be written" within 20 cannot_write
 rm_second() { # FIRST LAST
   local i
   for ((i = $1; i <= $2; i++)); do
