@@ -39,6 +39,7 @@ quorumfs_exe = executable('quorumfs', 'cluster/etcd_module.c', etcd_build,
   'fs/cli/cli.c', 'fs/cli/cli_error.c', 'fs/cli/cli_answers.c', 'fs/cli/cli_rpc.c', 'fs/cli/cli_mount.c', 'fs/cli/cli_umount.c', 'fs/cli/cli_put.c', 'fs/cli/cli_get.c',
   'fs/cli/cli_delete.c', 'fs/cli/cli_status.c', 'fs/cli/cli_nodes.c', 'fs/cli/cli_partition.c', 'fs/cli/cli_gc.c', 'fs/cli/cli_run.c', 'fs/cli/cli_scrub.c', 'fs/cli/cli_watch.c',
   'fs/cli/cli_older.c', 'fs/mount/remount.c', 'fs/cli/cli_top.c', 'fs/cli/top_frame.c', 'fs/cli/top_screen.c', 'fs/cli/cli_with.c',
+  'fs/cli/cli_undelete.c', 'fs/undelete/restore.c', 'fs/undelete/make_like.c',
   'fs/cli/cli_copy.c', 'fs/cli/copy_side.c', 'fs/copy/channel.c', 'fs/copy/copy.c', 'fs/copy/entry.c', 'fs/copy/links.c', 'fs/copy/transfer.c', 'fs/copy/tree.c', 'fs/copy/workers.c',
   dependencies: [fs_dep, fuse_dep, json_dep, microhttpd_dep], link_args: '-Wl,--build-id=sha1',
   link_depends: etcd_module, install: true)

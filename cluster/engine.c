@@ -14,6 +14,7 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
     g_free(status->node[i].dir);
   }
   g_strfreev(status->lost_names);
+  g_clear_pointer(&status->moments, g_array_unref);
   g_free(status->store_dir);
   g_free(status->store_fault);
   g_free(status->tombstone_gc_waits_for);

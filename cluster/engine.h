@@ -27,6 +27,8 @@ typedef struct {
   guint timeout_ms;               /* deadline of a request */
   guint tombstone_grace_s;
   guint scrub_period_s; /* 0: only by command */
+  guint history_s;      /* automatic moments are kept for so long; 0: none are made */
+  guint moment_step_ms; /* ... and are so far apart */
   guint64 size_max;     /* bytes that all values may take, of one copy each; 0: as many as fit */
   gboolean faults;      /* fault injection allowed */
   gboolean existing;    /* no store is to be made; for the embedded engine the caller checks that */
@@ -132,6 +134,11 @@ typedef struct {
   char **lost_names;             /* their paths, as far as these are known; NULL: not told */
   guint64 chunk_gc_last_removed; /* chunk rows that the last run of reclaiming discarded */
   guint64 chunk_gc_runs; /* that looked at all chunk rows and are settled, since the start */
+  GArray *moments; /* QfsMoment that can be read; NULL: they are not known, or there is no past */
+  guint history_s;
+  /* bytes of past versions, of one copy each: those that snapshots need, and all others */
+  guint64 snapshots_room, history_room;
+  gboolean past_is_collecting; /* moments have ended, and their room is not yet free */
   char store[37];
   char *store_dir; /* NULL in an engine without */
   /* data may have been lost for good when these were, and nobody has seen that yet */

@@ -27,6 +27,13 @@
  *      QFS_HOLD_NOTHING may come at any time.
  *  T8. A record that it writes wins over the version that it read (record.h R2).
  *
+ * The past is optional (`has_past`, cluster/moments.h). An engine that has it promises:
+ *  T9. A moment shows each transaction that was answered before the moment was asked for, and none
+ *      that began after it was made. It shows a transaction whole, or not at all.
+ *  T10. At request->moment, `get` answers with the version that the key had then, and always with the
+ *      same. Only its time of last reading may be a later one. A version that was lost is QFS_IO.
+ * An engine without answers QFS_UNSUPPORTED.
+ *
  * What needs no rule, an engine serves as it is asked (engine.h): a range of keys, the chunks of a
  * version, staged chunks, a sync.
  *
@@ -73,6 +80,7 @@ typedef struct {
   /* Makes `object` and `spans` of `record` name the chunks of txn->plan too. A record without an
    * object gets a new one. Without a plan the object is a staged one. */
   void (*name_chunks)(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
+  gboolean has_past; /* T10 */
 } QfsTxnOps;
 
 typedef struct {

@@ -25,6 +25,7 @@ void qfs_request_free(QfsRequest *request) {
   qfs_record_unref(request->record);
   qfs_record_unref(request->replaced);
   g_clear_pointer(&request->entries, g_ptr_array_unref);
+  g_clear_pointer(&request->moments, g_array_unref);
   g_slice_free(QfsRequest, request);
 }
 

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "cluster/moments.h"
 #include "cluster/shared.h"
 #include "cluster/status.h"
 #include "storage/replica.h"
@@ -75,6 +76,9 @@ typedef enum {
   /* Asks for a comparison of all holders of all keys, whose differences are repaired; with
    * QFS_SCRUB_VERIFY all data is read and verified, too. Ends at once, like GC. */
   QFS_REQUEST_SCRUB,
+  /* Lists, makes or ends moments; `flags` is a QfsMomentAction. QFS_UNSUPPORTED: the engine has no
+   * past (kv.h). */
+  QFS_REQUEST_MOMENTS,
 
   /* Only the engine of a shared store serves these (shared.h). */
 
@@ -173,6 +177,15 @@ enum {
 enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_WHITEOUT = 1 << 2 };
 enum { QFS_SCRUB_VERIFY = 1 << 0 };
 
+typedef enum {
+  QFS_MOMENTS_LIST, /* output: `moments`, those that can be read */
+  /* Makes the snapshot of the name `key`, and ends when that is on stable storage. QFS_EXISTS.
+   * Output: `moment`. */
+  QFS_MOMENTS_SNAPSHOT,
+  QFS_MOMENTS_END_SNAPSHOT, /* of the name `key`: QFS_NOT_FOUND. Its room is freed afterwards */
+  QFS_MOMENTS_END_HISTORY,  /* all automatic moments; ends at once, like GC */
+} QfsMomentAction;
+
 enum {
   QFS_ATTR_MODE = 1 << 0, /* permission bits only; the file type never changes */
   QFS_ATTR_UID = 1 << 1,
@@ -252,6 +265,9 @@ struct QfsRequest {
   guint64 staged_holes;  /* STAGE, IMPORT: bytes in the gaps so far */
   guint64 staged_digest; /* of its bytes: the same for the same value */
   gint64 now_ns;         /* wall time of the call: becomes mtime and ctime of what changes */
+  /* GET by `key`, LIST, READ, SEEK: the position of the moment that is read; 0: the present.
+   * QFS_STALE: that moment has ended. QFS_IO also where a name may have been lost */
+  guint64 moment;
   guint node;
   QfsNodeAction action;
   QfsLock lock; /* LOCK: also an output */
@@ -267,6 +283,7 @@ struct QfsRequest {
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;
+  GArray *moments; /* QfsMoment */
 
   guint64 mark; /* the requester's own */
   gpointer op;  /* the engine's own */

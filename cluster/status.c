@@ -40,6 +40,8 @@ const char *qfs_status_name(QfsStatus status) {
     return "too-many-links";
   case QFS_DENIED:
     return "denied";
+  case QFS_UNSUPPORTED:
+    return "unsupported";
   }
   return "?";
 }

@@ -25,6 +25,7 @@ typedef enum {
   QFS_BUSY,           /* a node that is in use cannot be evicted */
   QFS_TOO_MANY_LINKS, /* a file can't have more names */
   QFS_DENIED,         /* request->may said so; nothing was applied */
+  QFS_UNSUPPORTED,    /* the engine has no past */
 } QfsStatus;
 
 const char *qfs_status_name(QfsStatus status); /* "no-quorum"; static */

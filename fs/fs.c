@@ -11,6 +11,7 @@
 #include "fs/kernel/walks.h"
 #include "fs/ops/ops_control.h"
 #include "fs/ops/ops_lock.h"
+#include "fs/past/past.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -198,6 +199,7 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
     qfs_ops_lock_init(&ops);
     qfs_ops_flush_init(&ops);
   }
+  qfs_past_route(fs, &ops);
   struct fuse_session *se = fuse_session_new(&args, &ops, sizeof ops, fs);
   fuse_opt_free_args(&args);
   g_free(options);
@@ -243,6 +245,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   g_mutex_init(&fs->calls_lock);
   g_queue_init(&fs->calls);
   qfs_inode_table_init(fs);
+  fs->past = qfs_past_nodes_new();
   qfs_atime_init(fs, config);
 
   /* Now: later it would ask this daemon. */
@@ -412,6 +415,7 @@ void qfs_fs_free(QfsFs *fs) {
   while (!g_queue_is_empty(&fs->read_inodes))
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->read_inodes));
   qfs_inode_table_free(fs);
+  qfs_past_nodes_free(fs->past);
   g_queue_clear_full(&fs->lock_owners, g_free);
   g_free(fs->marks);
   g_free(fs->walks);

@@ -14,6 +14,7 @@ fs_lib = static_library('fs',
   'ops/ops_space.c', 'util/acl.c', 'kernel/permits.c', 'ops/xattr_stored.c',
   'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'control/counters.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',
   'util/copy_message.c', 'control/control_copy.c', 'ops/ops_copy.c',
+  'past/routing.c', 'past/nodes.c', 'past/moments.c', 'past/files.c', 'past/listing.c', 'util/moment_name.c', 'control/status_past.c',
   options_src, 'util/failure.c',
   'control/status_shared.c', 'control/status_values.c', 'control/verdict_shared.c',
   c_args: fuse_args, dependencies: [cluster_dep, fuse_dep, json_dep, math_dep], include_directories: root_inc)

@@ -151,7 +151,7 @@ QfsIntent *qfs_intent_new(guint64 id, GPtrArray *records);
 void qfs_intent_free(QfsIntent *intent); /* accepts NULL */
 
 typedef struct {
-  guint64 records; /* rows that are not tombstones */
+  guint64 records; /* rows that are neither tombstones nor of the past */
   guint64 tombstones;
   guint64 chunks;
   guint64 value_bytes; /* of all records: qfs_record_value_bytes */
@@ -206,7 +206,7 @@ typedef struct {
    * tails, and about 1 MiB at most. The root record is no child of the root. */
   gboolean (*record_list)(QfsReplica *self, const char *dir, const char *after, guint limit,
                           gboolean whole, GPtrArray *out, gboolean *out_more, GError **error);
-  /* Records of the file of this number that are no tombstones, tails left out (empty); appended to
+  /* Living records of the file of this number, tails left out (empty); appended to
    * `out`: itself, its LINKs, and where it was renamed, and the replica has not heard of that, its
    * former name. */
   gboolean (*numbered)(QfsReplica *self, guint64 number, GPtrArray *out, GError **error);
@@ -226,9 +226,9 @@ typedef struct {
   gboolean (*chunk_put)(QfsReplica *self, const QfsChunk *chunk, GError **error);
   gboolean (*chunk_get)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 max_version,
                         QfsChunk **out_chunk, gboolean *out_newer, GError **error);
-  /* Removes versions of (object, index) older than `keep`. */
-  gboolean (*chunk_trim)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 keep,
-                         GError **error);
+  /* Removes versions of (object, index) from `from` on that are older than `keep`. */
+  gboolean (*chunk_trim)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 from,
+                         guint64 keep, GError **error);
   /* Removes exactly this version. */
   gboolean (*chunk_remove)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 version,
                            GError **error);

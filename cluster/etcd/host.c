@@ -87,12 +87,18 @@ static void step_at_once(EtcdCall *call) {
     const guint64 number = g_ascii_strtoull(strrchr(request->key, '/') + 1, NULL, 10);
     etcd_pins_set(&call->host->pins, etcd_orphan_id(number), FALSE);
   }
+  if (request->type == QFS_REQUEST_MOMENTS || request->moment != 0) {
+    etcd_call_answer(call, QFS_UNSUPPORTED);
+    return;
+  }
   const gboolean applies = request->type != QFS_REQUEST_NODE && request->type != QFS_REQUEST_SCRUB;
   etcd_call_answer(call, applies ? QFS_OK : QFS_INVALID);
 }
 
 static const EtcdCallKind *kind_of(const QfsRequest *request) {
   static const EtcdCallKind at_once = {sizeof(EtcdCall), step_at_once, NULL};
+  if (request->moment != 0)
+    return &at_once;
   switch (request->type) {
   case QFS_REQUEST_GET:
     return &etcd_call_get;
@@ -118,6 +124,7 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
   case QFS_REQUEST_GC:
   case QFS_REQUEST_NODE:
   case QFS_REQUEST_SCRUB:
+  case QFS_REQUEST_MOMENTS:
     break;
   }
   return &at_once;

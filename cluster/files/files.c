@@ -3,6 +3,10 @@
 
 static void rule_get(QfsTxn *txn) {
   QfsName name;
+  if (txn->request->moment != 0 && !txn->ops->has_past) {
+    qfs_txn_refuse(txn, QFS_UNSUPPORTED);
+    return;
+  }
   if (txn->request->key != NULL ? !qfs_name_read(txn, &name)
                                 : !txn->ops->numbered(txn, txn->request->number, &name.file))
     return;

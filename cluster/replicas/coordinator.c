@@ -53,6 +53,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
       g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
   c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
   c->chunks.next_object = env->random(env);
+  qfs_past_init(c);
   return c;
 }
 
@@ -93,6 +94,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->chunks.given_up);
   g_hash_table_unref(c->chunks.staged);
   qfs_reads_clear(c);
+  qfs_past_clear(c);
   qfs_repairs_clear(c);
   qfs_scrub_clear(c);
   qfs_waiters_clear(&c->repair.waiters);
@@ -130,6 +132,8 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_chunk_gc_consider(c);
   if (!g_queue_is_empty(&c->stalled))
     qfs_ops_resume(c);
+  if (c->past.is_busy)
+    qfs_past_consider(c);
   if (!g_queue_is_empty(&c->liveness.held_up))
     qfs_held_up_look(c);
   if (!g_queue_is_empty(&c->node_ops))
@@ -146,7 +150,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     ++*counter;
   switch (request->type) {
   case QFS_REQUEST_GET:
-    qfs_op_get(c, request);
+    (request->moment != 0 ? qfs_op_get_past : qfs_op_get)(c, request);
     break;
   case QFS_REQUEST_READ:
     qfs_op_read(c, request);
@@ -155,7 +159,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     qfs_op_seek(c, request);
     break;
   case QFS_REQUEST_LIST:
-    qfs_op_list(c, request);
+    (request->moment != 0 ? qfs_op_list_past : qfs_op_list)(c, request);
     break;
   case QFS_REQUEST_WRITE:
   case QFS_REQUEST_CREATE:
@@ -179,6 +183,9 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     break;
   case QFS_REQUEST_SCRUB:
     qfs_op_scrub(c, request);
+    break;
+  case QFS_REQUEST_MOMENTS:
+    qfs_op_moments(c, request);
     break;
   case QFS_REQUEST_KEEP:
   case QFS_REQUEST_LOCK:
@@ -213,6 +220,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_tombstone_gc_consider(c);
   qfs_scrub_consider(c);
   qfs_chunk_gc_consider(c);
+  c->past.is_busy = c->config.has_past;
   qfs_after_event(c);
 }
 
@@ -479,7 +487,7 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
   if (!qfs_is_at_rest(c) && qfs_may_rest(c) && c->quorum && !c->blocked)
     return FALSE;
   return c->settle.told >= c->settled && !c->settle.is_running && !qfs_garbage_waits(c) &&
-         c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&
+         c->tombstone_gc.run == NULL && !c->tombstone_gc.again && qfs_past_is_quiet(c) &&
          (c->closing || !qfs_chunk_gc_is_due(c)) && qfs_peers_in(c, PEER_JOINING) == 0 &&
          (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
          (c->closing ||

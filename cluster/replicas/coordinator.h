@@ -45,6 +45,8 @@ typedef struct {
   guint tombstone_gc_period_s; /* of that schedule */
   /* memory for versions that further writes will build on; 0: none are kept */
   gsize record_cache_bytes;
+  gboolean has_past; /* FALSE only in the simulator: moments are neither looked for nor made */
+  guint history_s, moment_step_ms; /* as in QfsEngineConfig */
   guint scrub_period_s; /* everything is read and compared so often; 0: only by command */
   gint64 scrubbed_ms;   /* wall clock: when the last scrub ended; 0: none did */
   gboolean create;      /* the replicas are new: nothing to recover */

@@ -9,6 +9,7 @@
 #include "cluster/replicas/listeners.h"
 #include "cluster/replicas/membership/peer.h"
 #include "cluster/replicas/membership/view.h"
+#include "cluster/replicas/past/past.h"
 #include "cluster/replicas/protocol/placement.h"
 #include "cluster/replicas/rebalance/rebalance.h"
 #include "cluster/replicas/recovery/start.h"
@@ -107,13 +108,14 @@ struct QfsCoordinator {
   GHashTable *keys; /* key -> QfsKey */
   guint64 key_counters[QFS_KEY_COUNTERS];
   QfsQuota quota;
+  QfsPast past;
 
   struct {
     GQueue under_way;       /* QfsReplicatedWrite by seq */
     GQueue retained;        /* complete but not settled: sent again if their holders change */
     gsize bytes;            /* the payload of both */
-    GPtrArray *intents;     /* those under way that are intents */
-    GHashTable *intents_of; /* key -> GPtrArray of the unsettled intents that name it */
+    GPtrArray *intents;     /* those under way that are intents, or past versions */
+    GHashTable *intents_of; /* key -> GPtrArray of those of it that are not settled */
     gint64 full_retry_us;   /* full nodes are asked again then; 0: none is full */
     gboolean has_obsolete;
     gboolean has_deferred; /* copies wait for their prerequisites */

@@ -117,6 +117,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->waited_for = qfs_coordinator_waits_for(c);
   out->waits_for = qfs_waits_for_text(c);
   out->value_bytes = qfs_quota_used(c);
+  qfs_past_status(c, out);
   out->size_max = c->config.size_max;
   out->size_lacks = qfs_quota_lacks(c);
   out->unsettled = c->settle.n_issued - MIN(c->settle.n_settled, c->settle.n_issued);

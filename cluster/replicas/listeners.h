@@ -31,6 +31,8 @@ typedef struct {
   QfsListeners node_evicted;
   QfsListeners losses_accepted;  /* other nodes have taken over what is left of lost keys */
   QfsListeners settled;          /* a round of settling has ended well */
+  QfsListeners before_change;    /* a record of a user is about to be sent */
+  QfsListeners space_lacks;      /* a write found no space, and waits if some may come */
   QfsListeners chunks_orphaned;  /* there may be chunks that no record will name */
   QfsListeners chunks_uncertain; /* chunks of unknown writes may come to light */
 
@@ -45,6 +47,7 @@ typedef struct {
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
   void (*key_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
+  void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key); /* for good */
 } QfsListenerTable;
 
 extern const QfsListenerTable qfs_listeners;

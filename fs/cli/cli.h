@@ -30,6 +30,7 @@ int cli_watch(int argc, char **argv);
 int cli_top(int argc, char **argv);
 int cli_with(int argc, char **argv);
 int cli_copy(int argc, char **argv);
+int cli_undelete(int argc, char **argv);
 
 /* As `quorumfs mount -q -c --remove -o LIST PATH`, but the daemon is a child that ends when this
  * process does. `existing`: no store is made. Exit status; *out_daemon is 0 if none was started. */
@@ -142,6 +143,7 @@ gint64 cli_number(JsonObject *status, const char *name); /* 0: it has none of th
 typedef struct CliRun CliRun;
 struct CliRun {
   const char *command;
+  const char *word;                          /* in place of `now`; or NULL */
   const char *running, *waits_for, *percent; /* members of status.json; percent may be NULL */
   gboolean needs_replicas;
   /* prints the result; exit status */

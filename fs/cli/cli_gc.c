@@ -19,9 +19,25 @@ static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
   return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
 }
 
+static int print_past_result(const CliRun *run, JsonObject *status, gpointer data) {
+  JsonArray *moments = json_object_get_array_member(status, "moments");
+  const gboolean *json = data;
+  guint snapshots = 0;
+  for (guint i = 0; i < json_array_get_length(moments); i++)
+    snapshots +=
+        !json_object_get_null_member(json_array_get_object_element(moments, i), "snapshot");
+  g_autofree char *line =
+      *json ? g_strdup_printf("{\"command\": \"gc\", \"snapshots\": %u}\n", snapshots)
+            : g_strdup_printf("all automatic moments have ended; %u snapshot%s\n", snapshots,
+                              snapshots == 1 ? " stays" : "s stay");
+  return cli_print(line) ? CLI_OK : CLI_FAILED;
+}
+
 int cli_gc(int argc, char **argv) {
-  gboolean json = FALSE;
+  gboolean json = FALSE, past = FALSE;
   const GOptionEntry entries[] = {
+      {"past", 0, 0, G_OPTION_ARG_NONE, &past, "instead, end all automatic moments; snapshots stay",
+       NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -43,5 +59,10 @@ int cli_gc(int argc, char **argv) {
     return status;
   static const CliRun run = {
       .command = "gc", .running = "gc_running", .waits_for = "gc_waits_for", .over = print_result};
-  return cli_run(arguments[0], &run, &json);
+  static const CliRun of_past = {.command = "gc",
+                                 .word = "past",
+                                 .running = "past_collecting",
+                                 .waits_for = "past_waits_for",
+                                 .over = print_past_result};
+  return cli_run(arguments[0], past ? &of_past : &run, &json);
 }

@@ -1,7 +1,9 @@
 /* cli_run.c - runs in the background of a store that a command asks for and waits for: gc, scrub,
  * repair. */
 #include "fs/cli/cli.h"
+#include "fs/util/moment_name.h"
 
+#include <errno.h>
 #include <unistd.h>
 
 #define POLL_US (50 * 1000)
@@ -68,9 +70,10 @@ int cli_run(const char *path, const CliRun *run, gpointer data) {
   if (!cli_find_mount(path, TRUE, &root, NULL) ||
       (run->needs_replicas && cli_lacks_replicas(run->command, root)))
     return CLI_FAILED;
-  const int error = cli_write_control(root, run->command, "now");
+  const int error = cli_write_control(root, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
-    cli_fail(cli_code(error), "%s: %s", run->command, g_strerror(error));
+    cli_fail(cli_code(error), "%s: %s", run->command,
+             error == EOPNOTSUPP && run->word != NULL ? QFS_NO_PAST : g_strerror(error));
     return CLI_FAILED;
   }
   int status = CLI_FAILED;

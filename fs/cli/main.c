@@ -13,11 +13,12 @@ typedef struct {
 } Command;
 
 static const Command commands[] = {
-    {"mount", cli_mount}, {"umount", cli_umount},       {"put", cli_put},
-    {"get", cli_get},     {"delete", cli_delete},       {"status", cli_status},
-    {"nodes", cli_nodes}, {"partition", cli_partition}, {"gc", cli_gc},
-    {"scrub", cli_scrub}, {"repair", cli_repair},       {"watch", cli_watch},
-    {"top", cli_top},     {"with", cli_with},           {"copy", cli_copy},
+    {"mount", cli_mount},       {"umount", cli_umount},       {"put", cli_put},
+    {"get", cli_get},           {"delete", cli_delete},       {"status", cli_status},
+    {"nodes", cli_nodes},       {"partition", cli_partition}, {"gc", cli_gc},
+    {"scrub", cli_scrub},       {"repair", cli_repair},       {"watch", cli_watch},
+    {"top", cli_top},           {"with", cli_with},           {"copy", cli_copy},
+    {"undelete", cli_undelete},
 };
 
 static const char help[] =
@@ -32,12 +33,14 @@ static const char help[] =
     "compare-and-swap\n"
     "  get PATH                             print a value\n"
     "  delete PATH                          delete a key\n"
+    "  undelete PATH [--at WHEN]            bring back a deleted file or tree\n"
     "  status [PATH]                        is the store healthy, and what to do if not\n"
     "  nodes [PATH [N up|down|crash|evict]] the nodes; opens, closes or gives up one\n"
     "  top [-d SECONDS] [PATH]              a live view: operations, how long they take, nodes, "
     "busiest keys\n"
     "  watch PATH                           prints changes as they are acknowledged\n"
-    "  gc PATH                              forgets deleted keys, whatever their age\n"
+    "  gc [--past] PATH                     forgets deleted keys, whatever their age; or the "
+    "history\n"
     "  scrub PATH                           verifies every byte of every replica, mends what is "
     "bad\n"
     "  repair PATH                          compares all replicas, mends what differs\n"
@@ -47,8 +50,9 @@ static const char help[] =
     "\n"
     "'quorumfs COMMAND --help' tells more about each, 'man quorumfs' all. Guides are in "
     "share/doc/quorumfs: operating.md\n"
-    "(something is wrong, disks, backups), files.md (what you can rely on), scripts.md, "
-    "security.md and\n"
+    "(something is wrong, disks), backup.md (snapshots, getting files back), files.md (what you "
+    "can rely on),\n"
+    "scripts.md, security.md and "
     "many-machines.md (the same files on several machines, over etcd).\n"
     "\n"
     "Options:\n"

@@ -7,6 +7,7 @@
 #include "fs/util/errno_map.h"
 #include "fs/util/failure.h"
 #include "fs/util/log.h"
+#include "fs/util/moment_name.h"
 #include "fs/util/printable.h"
 
 #include <errno.h>
@@ -37,6 +38,7 @@ typedef enum {
   ENTRY_SCRUB,
   ENTRY_REPAIR,
   ENTRY_EVENTS,
+  ENTRY_PAST, /* only listed here: fs/past */
   ENTRY_KEYS, /* nodes/I/keys itself */
   ENTRY_KEY   /* below it */
 } Entry;
@@ -289,6 +291,8 @@ static Entry parse_path(QfsControl *control, const char *path, guint *out_node) 
       {"scrub", ENTRY_SCRUB},
       {"repair", ENTRY_REPAIR},
       {"events", ENTRY_EVENTS},
+      {QFS_AT_NAME, ENTRY_PAST},
+      {QFS_SNAPSHOTS_NAME, ENTRY_PAST},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     if (strcmp(path, table[i].path) == 0)
@@ -303,6 +307,7 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_NONE:
   case ENTRY_KEY:
     return 0;
+  case ENTRY_PAST:
   case ENTRY_KEYS: /* directories that hide what is below them may be at other nodes */
     return S_IFDIR | 0500;
   case ENTRY_ROOT:
@@ -338,9 +343,10 @@ guint64 qfs_control_size(QfsControl *control, const char *path) {
 }
 
 char **qfs_control_list(QfsControl *control, const char *path) {
-  static const char *const root[] = {"status", "status.json", "metrics", "last-error", "rpc",
-                                     "nodes",  "partition",   "gc",      "scrub",      "repair",
-                                     "events", "log",         "copy",    NULL};
+  static const char *const root[] = {"status", "status.json", "metrics",          "last-error",
+                                     "rpc",    "nodes",       "partition",        "gc",
+                                     "scrub",  "repair",      "events",           "log",
+                                     "copy",   QFS_AT_NAME,   QFS_SNAPSHOTS_NAME, NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
   switch (parse_path(control, path, &node)) {
@@ -615,6 +621,12 @@ static gboolean parse_action(GBytes *data, QfsNodeAction *out_action) {
   return TRUE;
 }
 
+static void history_ended(QfsRequest *request, gpointer user_data) {
+  if (request->status == QFS_UNSUPPORTED)
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_PAST);
+  state_written(request, user_data);
+}
+
 /* gc, scrub, repair. */
 static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done,
                     gpointer user_data) {
@@ -622,8 +634,10 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   const char *name = file->entry == ENTRY_GC      ? "gc"
                      : file->entry == ENTRY_SCRUB ? "scrub"
                                                   : "repair";
-  if (g_strcmp0(word, "now") != 0) {
-    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "%s: only 'now' can be written there", name);
+  const gboolean is_past = file->entry == ENTRY_GC && g_strcmp0(word, "past") == 0;
+  if (g_strcmp0(word, "now") != 0 && !is_past) {
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, "%s: only 'now'%s can be written there", name,
+          file->entry == ENTRY_GC ? " or 'past'" : "");
     done(EINVAL, 0, user_data);
     return;
   }
@@ -632,6 +646,11 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   QfsRequest *request = qfs_request_new(
       file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
   request->flags = file->entry == ENTRY_SCRUB ? QFS_SCRUB_VERIFY : 0;
+  if (is_past) {
+    request->type = QFS_REQUEST_MOMENTS;
+    request->flags = QFS_MOMENTS_END_HISTORY;
+    request->done = history_ended;
+  }
   qfs_engine_submit(file->control->engine, request);
 }
 

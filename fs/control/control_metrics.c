@@ -216,6 +216,10 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
   single(out, "epoch", "gauge", status->epoch, "Number of the current epoch.");
   single(out, "value_bytes", "gauge", status->value_bytes,
          "Bytes of all values, of one copy each, without holes.");
+  single(out, "history_bytes", "gauge", status->history_room,
+         "Bytes that automatic moments keep, of one copy each; free when needed.");
+  single(out, "snapshots_bytes", "gauge", status->snapshots_room,
+         "Bytes that snapshots keep, of one copy each.");
   single(out, "size_max_bytes", "gauge", control->engine->config.size_max,
          "What they may come to, by the option size; 0: any.");
   single(out, "lost_files", "gauge", status->lost_files,

@@ -3,6 +3,7 @@
 
 #include "fs/control/control.h"
 #include "fs/control/events.h"
+#include "fs/control/status_values.h"
 #include "fs/control/watchers.h"
 
 G_BEGIN_DECLS
@@ -42,6 +43,9 @@ char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status);
 /* with_log: it ends with the command that shows the log, for who may read that. */
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
                           gboolean with_log);
+/* status_past.c. Snapshots and moments are told one by one only `with_names`. */
+void control_append_past(GString *out, const QfsEngineStatus *status, gboolean with_names);
+void control_add_past(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
 char *control_gc_text(const QfsEngineStatus *status);
 char *control_scrub_text(const QfsEngineStatus *status, gboolean verify);
 /* with_keys: the busiest keys, for who may know names. */

@@ -217,7 +217,7 @@ static void append_traffic(GString *out, const QfsEngineStatus *status) {
 }
 
 static void append_replicas(GString *out, const QfsEngineConfig *config,
-                            const QfsEngineStatus *status) {
+                            const QfsEngineStatus *status, gboolean with_names) {
   guint up = 0;
   for (guint i = 0; i < status->nodes; i++)
     up += status->node[i].state == QFS_NODE_STATE_UP;
@@ -238,6 +238,7 @@ static void append_replicas(GString *out, const QfsEngineConfig *config,
     g_string_append_printf(out, "waits      for %s to return with what only they may have\n",
                            status->waits_for);
   append_size(out, status, config->size_max);
+  control_append_past(out, status, with_names);
   append_numbers(out, status);
   append_traffic(out, status);
   g_string_append_printf(out, "\n%-4s  %-15s  %-7s  %5s  %8s  %9s  %9s  %s\n", "node", "state",
@@ -266,7 +267,7 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
     append_traffic(out, status);
     control_shared_append_tables(out, status->shared);
   } else {
-    append_replicas(out, config, status);
+    append_replicas(out, config, status, with_log);
   }
   if (with_log)
     append_log(out, control);
@@ -430,7 +431,7 @@ static void add_lost_names(JsonBuilder *json, const QfsEngineStatus *status) {
 }
 
 static void add_replicas(JsonBuilder *json, const QfsControl *control,
-                         const QfsEngineStatus *status) {
+                         const QfsEngineStatus *status, gboolean with_names) {
   status_add_number(json, "nodes", status->nodes);
   status_add_number(json, "replicas", status->replicas);
   status_add_number(json, "write_quorum", status->write_quorum);
@@ -445,6 +446,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "epoch", status->epoch);
   status_add_number(json, "value_bytes", status->value_bytes);
   status_add_number(json, "size_max_bytes", control->engine->config.size_max);
+  control_add_past(json, status, with_names);
   status_add_number(json, "unsettled", status->unsettled);
   status_add_number(json, "lost_files", status->lost_files);
   add_lost_names(json, status);
@@ -496,7 +498,7 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
   if (status->shared != NULL)
     control_shared_add_json(json, &control->engine->config.etcd, status->shared);
   else
-    add_replicas(json, control, status);
+    add_replicas(json, control, status, with_keys);
   add_operations(json, &control->operations);
   if (with_keys)
     add_busiest(json, control);

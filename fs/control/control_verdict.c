@@ -476,6 +476,10 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
     add_remedy(out, "delete keys, or make room on the disk%s of %s",
                (tight & (tight - 1)) != 0 ? "s" : "",
                tight == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
+    if (status->snapshots_room != 0)
+      add_remedy(out,
+                 "snapshots keep what was deleted: end some, by rmdir in %s/.quorumfs/snapshots",
+                 path);
   }
   add_shared_remedy(out, status);
   add_lost_remedy(out, status, program, path);

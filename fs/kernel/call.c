@@ -261,6 +261,8 @@ void qfs_call_end(QfsCall *call) {
   g_mutex_lock(&fs->calls_lock);
   g_queue_unlink(&fs->calls, &call->link);
   g_mutex_unlock(&fs->calls_lock);
+  if (call->extra != NULL)
+    call->extra_free(g_steal_pointer(&call->extra));
   if (call->pin != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, g_steal_pointer(&call->pin)));
   qfs_dir_handle_unref(fs, call->dir_handle);

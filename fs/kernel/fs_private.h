@@ -61,10 +61,19 @@ typedef struct QfsWalks QfsWalks;
 /* Largest WRITE and, as st_blksize, what cp and cat use. */
 #define QFS_MAX_WRITE 1048576
 
+/* Nodes of the past have this bit in their number (fs/past/past.h). */
+#define QFS_PAST_INO (G_GUINT64_CONSTANT(1) << 63)
+static inline gboolean qfs_is_past_ino(fuse_ino_t ino) {
+  return (ino & QFS_PAST_INO) != 0;
+}
+typedef struct QfsPastNodes QfsPastNodes;
+
 struct QfsFs {
   QfsEngine *engine;
   QfsControl *control;
   struct fuse_session *se;
+  struct fuse_lowlevel_ops living_ops; /* for all nodes but those of the past */
+  QfsPastNodes *past;
   QfsSession *session;
   QfsTimer *timer;
   QfsNotify *notify;

@@ -217,6 +217,8 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
 static void announce(QfsFs *fs, const struct fuse_buf *buf) {
   const struct fuse_in_header *header = buf->mem;
   qfs_control_count_request(fs->control, header->opcode);
+  if (qfs_is_past_ino(header->nodeid))
+    return;
   if (header->opcode == FUSE_WRITE && buf->size >= sizeof *header + sizeof(struct fuse_write_in)) {
     const struct fuse_write_in *write = (const void *)(header + 1);
     qfs_handle_announce_write(fs, write->fh);

@@ -44,6 +44,8 @@ QfsOptions *qfs_options_new(void) {
   QfsOptions *options = g_new0(QfsOptions, 1);
   qfs_etcd_options_init(&options->engine.etcd);
   options->engine.tombstone_grace_s = QFS_OPTIONS_GRACE_S_DEFAULT;
+  options->engine.history_s = QFS_HISTORY_S_DEFAULT;
+  options->engine.moment_step_ms = QFS_MOMENT_STEP_S * 1000;
   options->engine.scrub_period_s = QFS_OPTIONS_SCRUB_S_DEFAULT;
   options->fuse = g_ptr_array_new_with_free_func(g_free);
   options->others = g_ptr_array_new_with_free_func(g_free);
@@ -133,6 +135,10 @@ static gboolean add_named(QfsOptions *options, const char *name, const char *val
     return qfs_option_number(name, value, 0, G_MAXINT32, &engine->tombstone_grace_s, error);
   if (strcmp(name, "scrub_period") == 0)
     return qfs_option_number(name, value, 0, G_MAXINT32, &engine->scrub_period_s, error);
+  if (strcmp(name, "history") == 0)
+    return qfs_option_number(name, value, 0, G_MAXINT32, &engine->history_s, error);
+  if (strcmp(name, "history_step") == 0)
+    return qfs_option_number(name, value, 100, 3600 * 1000, &engine->moment_step_ms, error);
   if (strcmp(name, "size") == 0)
     return qfs_option_size(name, value, &engine->size_max, error);
   if (strcmp(name, "cached_names") == 0)

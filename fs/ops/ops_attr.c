@@ -632,6 +632,8 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
     reserved += stats->disk_reserved;
   }
   guint replicas = MAX(status->replicas, 1);
+  /* Automatic moments give way when their room is needed. */
+  available = MIN(available + status->history_room * replicas, total - MIN(total, reserved));
   st->f_bsize = st->f_frsize = 4096;
   st->f_blocks = MAX(total / replicas / st->f_frsize, 1);
   st->f_bavail = available / replicas / st->f_frsize;

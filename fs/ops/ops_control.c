@@ -1,6 +1,7 @@
 /* ops_control.c - see ops_control.h. */
 #include "fs/ops/ops_control.h"
 #include "fs/kernel/notify.h"
+#include "fs/past/past.h"
 
 #include <poll.h>
 #include <string.h>
@@ -17,6 +18,14 @@ const char *qfs_control_path(const QfsInode *inode) {
 void qfs_control_lookup(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *dir = call->dir;
+  struct fuse_entry_param entry;
+  if (dir->control && *qfs_control_path(dir) == '\0' &&
+      qfs_past_top_entry(fs, call->name, &entry)) {
+    if (qfs_call_claim(call))
+      fuse_reply_entry(call->req, &entry);
+    qfs_call_end(call);
+    return;
+  }
   char *key =
       dir->control ? g_strconcat(dir->key, "/", call->name, NULL) : g_strdup(QFS_CONTROL_NAME);
   const char *path = key + strlen(QFS_CONTROL_NAME);
@@ -28,7 +37,6 @@ void qfs_control_lookup(QfsCall *call) {
     return;
   }
   mode_t mode = qfs_control_mode(fs->control, *path == '/' ? path + 1 : path);
-  struct fuse_entry_param entry;
   if (mode != 0) {
     g_mutex_lock(&fs->lock);
     QfsInode *inode = qfs_inode_new_control_locked(fs, key, mode);

@@ -42,6 +42,8 @@ int qfs_status_to_errno(QfsStatus status) {
     return EMLINK;
   case QFS_DENIED:
     return EACCES;
+  case QFS_UNSUPPORTED:
+    return EOPNOTSUPP;
   }
   return EIO;
 }

@@ -5,6 +5,8 @@
 
 #include <errno.h>
 
+#define SNAPSHOTS_TOLD 5
+
 G_STATIC_ASSERT(QFS_ETCD_VALUE_MAX == 8 << 20);
 
 const char *qfs_failure_explain_shared(int error) {
@@ -45,7 +47,45 @@ static char *find_cause(const QfsSharedStatus *shared, QfsStatus status) {
   return NULL;
 }
 
+static gint by_room(gconstpointer a, gconstpointer b) {
+  const guint64 x = ((const QfsMoment *)a)->room, y = ((const QfsMoment *)b)->room;
+  return (x < y) - (x > y);
+}
+
+/* NULL: they keep nothing. */
+static char *name_snapshots(const QfsEngineStatus *status) {
+  if (status->moments == NULL || status->snapshots_room == 0)
+    return NULL;
+  g_autoptr(GArray) largest = g_array_new(FALSE, FALSE, sizeof(QfsMoment));
+  for (guint i = 0; i < status->moments->len; i++)
+    if (g_array_index(status->moments, QfsMoment, i).name != NULL)
+      g_array_append_val(largest, g_array_index(status->moments, QfsMoment, i));
+  if (largest->len == 0)
+    return NULL;
+  g_array_sort(largest, by_room);
+  g_autofree char *size = g_format_size_full(status->snapshots_room, G_FORMAT_SIZE_IEC_UNITS),
+                  *plain = g_str_to_ascii(size, "C");
+  GString *text = g_string_new(NULL);
+  g_string_printf(text, "snapshots keep %s, which rmdir in .quorumfs/snapshots frees:", plain);
+  for (guint i = 0; i < MIN(largest->len, SNAPSHOTS_TOLD); i++)
+    g_string_append_printf(text, "%s '%s'", i > 0 ? "," : "",
+                           g_array_index(largest, QfsMoment, i).name);
+  if (largest->len > SNAPSHOTS_TOLD)
+    g_string_append_printf(text, " and %u smaller ones", largest->len - SNAPSHOTS_TOLD);
+  return g_string_free(text, FALSE);
+}
+
+static char *describe_no_space(QfsEngine *engine) {
+  QfsEngineStatus *now = qfs_engine_status(engine);
+  g_autofree char *snapshots = now->size_lacks == 0 ? name_snapshots(now) : NULL;
+  qfs_engine_status_free(now);
+  return g_strconcat(qfs_status_name(QFS_NO_SPACE), snapshots != NULL ? "; " : NULL, snapshots,
+                     NULL);
+}
+
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status) {
+  if (status == QFS_NO_SPACE && !qfs_engine_is_shared(engine))
+    return describe_no_space(engine);
   const char *meaning = qfs_failure_explain_shared(qfs_status_to_errno(status));
   const gboolean is_other_limit = status == QFS_TOO_BIG && engine->config.etcd.chunks != NULL;
   if (!qfs_engine_is_shared(engine) || meaning == NULL || is_other_limit)

@@ -15,9 +15,9 @@
 #define FILE_MAX_BYTES (8u << 20)
 /* By so much the file grows ahead of what is synced. */
 #define AHEAD_BYTES (64u << 10)
-/* timestamp, seq, rdev, size, four times, object (2), tail_offset, digest, number; kind, mode, uid,
- * gid, nlink, four lengths. */
-#define WIDE 13
+/* timestamp, seq, rdev, size, four times, object (2), tail_offset, digest, number, birth; kind,
+ * mode, uid, gid, nlink, four lengths. */
+#define WIDE 14
 #define FIXED_BYTES (WIDE * 8 + 5 * 4 + 4 * 4)
 /* A chunk is written as a record of this kind: version, seq, -, index, -, checksum, -, -, object
  * (2), place, -; the rest is 0. */
@@ -141,7 +141,8 @@ static guint8 *put_record(guint8 *out, const QfsRecord *record) {
                           record->object.unique,
                           record->tail_offset,
                           record->digest,
-                          record->number};
+                          record->number,
+                          record->birth};
   const guint32 narrow[] = {(guint32)record->kind,
                             attr->mode,
                             attr->uid,
@@ -251,6 +252,7 @@ static QfsRecord *get_record(const guint8 **from, const guint8 *end) {
   record->tail_offset = wide[10];
   record->digest = wide[11];
   record->number = wide[12];
+  record->birth = wide[13];
   GBytes **const parts[] = {&record->tail, &record->xattrs, &record->spans};
   for (guint i = 0; i < G_N_ELEMENTS(parts); i++) {
     g_bytes_unref(*parts[i]);

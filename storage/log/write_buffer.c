@@ -281,6 +281,8 @@ static gboolean wrote(QfsWriteBuffer *self, gboolean ok) {
 /* `record` takes the place of `old`. */
 static void count(QfsBufferChange *change, QfsCounted old, const QfsRecord *record) {
   change->tombstones += (record->kind == QFS_KIND_TOMBSTONE) - (old.kind == QFS_KIND_TOMBSTONE);
+  if (qfs_key_is_past(record->key))
+    return;
   change->records +=
       (record->kind != QFS_KIND_TOMBSTONE) - (old.kind >= 0 && old.kind != QFS_KIND_TOMBSTONE);
   change->value_bytes += (gint64)qfs_record_value_bytes(record) - (gint64)old.value_bytes;
@@ -367,9 +369,9 @@ static gboolean chunk_put(QfsReplica *replica, const QfsChunk *chunk, GError **e
          wrote(self,
                settle(self, error) && qfs_buffer_ops(self)->chunk_put(self->tables, chunk, error));
 }
-static gboolean chunk_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 keep,
-                           GError **error) {
-  WRITE(chunk_trim, object, index, keep, error);
+static gboolean chunk_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 from,
+                           guint64 keep, GError **error) {
+  WRITE(chunk_trim, object, index, from, keep, error);
 }
 static gboolean chunk_remove(QfsReplica *replica, QfsObjectId object, guint64 index,
                              guint64 version, GError **error) {

@@ -144,7 +144,7 @@ gboolean qfs_buffer_numbered(QfsReplica *replica, guint64 number, GPtrArray *out
       g_ptr_array_remove_index(out, i - 1);
   for (guint i = 0; buffer != NULL && i < buffer->records->len; i++) {
     const QfsRecord *record = buffer->records->pdata[i];
-    if (qfs_record_exists(record) && record->number == number)
+    if (qfs_record_exists(record) && record->number == number && !qfs_key_is_past(record->key))
       g_ptr_array_add(out, listed(record, FALSE));
   }
   return TRUE;

@@ -11,8 +11,8 @@
  * The lengths in it make the encoding injective: two records have the same encoding only when
  * every field in it is the same. So comparing encodings by memcmp is a total order of versions.
  *
- * Sums. The sum of a record covers key (with its NUL), timestamp, seq, head and tail. The sum of a
- * head covers the record's sum, key, timestamp, seq and head: whoever reads a row without its
+ * Sums. The sum of a record covers key (with its NUL), timestamp, seq, birth, head and tail. The sum
+ * of a head covers the record's sum and all of that but the tail: whoever reads a row without its
  * tail verifies everything that was read, and a later reader of the tail verifies the rest. A chunk
  * has the same pair.
  */
@@ -97,11 +97,11 @@ static guint64 sum_of_two(guint8 *head, gsize head_len, gconstpointer rest, gsiz
   return sum;
 }
 
-/* Sum of `prefix`, key, timestamp, seq, head and `rest`. */
+/* Sum of `prefix`, key, timestamp, seq, birth, head and `rest`. */
 static guint64 record_sum(const QfsRecord *record, const guint8 *prefix, gsize prefix_len,
                           gconstpointer rest, gsize rest_len) {
   gsize key_bytes = strlen(record->key) + 1;
-  gsize len = prefix_len + key_bytes + 2 * 8 + qfs_record_head_size(record);
+  gsize len = prefix_len + key_bytes + 3 * 8 + qfs_record_head_size(record);
   guint8 stack[STACK_BYTES];
   g_autofree guint8 *heap = len > sizeof stack ? g_malloc(len) : NULL;
   guint8 *start = heap != NULL ? heap : stack;
@@ -114,6 +114,7 @@ static guint64 record_sum(const QfsRecord *record, const guint8 *prefix, gsize p
   out += key_bytes;
   out = qfs_put_u64(out, record->timestamp);
   out = qfs_put_u64(out, record->seq);
+  out = qfs_put_u64(out, record->birth);
   out = qfs_record_encode_head(record, out);
   g_assert((gsize)(out - start) == len);
   return sum_of_two(start, len, rest, rest_len);
@@ -127,7 +128,7 @@ guint64 qfs_record_checksum(const QfsRecord *record) {
 
 guint64 qfs_record_version_digest(const QfsRecord *record) {
   QfsRecord version = *record;
-  version.seq = 0;
+  version.seq = version.birth = 0;
   return record_sum(&version, NULL, 0, NULL, 0);
 }
 
@@ -168,6 +169,9 @@ guint64 qfs_digest(gconstpointer data, gsize len) {
 }
 
 guint64 qfs_key_hash(const char *key) {
+  g_autofree char *living = qfs_key_is_past(key) ? qfs_past_key_living(key, NULL) : NULL;
+  if (living != NULL)
+    key = living;
   guint64 hash = XXH3_64bits(key, strlen(key));
   return hash != 0 ? hash : 1; /* 0 would read as "no object" in a QfsObjectId */
 }

@@ -23,6 +23,7 @@
  */
 #pragma once
 
+#include "storage/record/past_key.h"
 #include "storage/record/spans.h"
 
 G_BEGIN_DECLS
@@ -99,6 +100,9 @@ typedef struct {
   guint64 number;
   guint64 timestamp;
   guint64 seq; /* operation that wrote this version; not part of the version's identity */
+  /* operation that first wrote it: a copy gets a new `seq`, but keeps this. No part of the identity
+   * either */
+  guint64 birth;
   QfsKind kind;
   QfsAttr attr;
   QfsObjectId object;
@@ -153,10 +157,12 @@ static inline guint64 qfs_record_stored(const QfsRecord *record) {
   return record->attr.size - MIN(record->attr.size, record->attr.holes);
 }
 
-/* What it counts for in the size of a store (QfsReplicaStats): nothing, if it is no value. Accepts
- * NULL. */
+/* What it counts for in the size of a store (QfsReplicaStats): nothing, if it is no living value.
+ * Accepts NULL. */
 static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
-  return record != NULL && record->kind == QFS_KIND_VALUE ? qfs_record_stored(record) : 0;
+  return record != NULL && record->kind == QFS_KIND_VALUE && !qfs_key_is_past(record->key)
+             ? qfs_record_stored(record)
+             : 0;
 }
 
 static inline gboolean qfs_record_is_link(const QfsRecord *record) {
@@ -177,10 +183,11 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 
 /* Canonical encoding used by the tie rule and by checksums: fixed-width big-endian fields in the
  * order kind, number of names, the file's number, attributes, digest, xattrs, object, tail_offset,
- * spans, tail. Timestamp, seq and key are not in it. */
+ * spans, tail. Timestamp, seq, birth and key are not in it. */
 GBytes *qfs_record_canonical(const QfsRecord *record);
 
-/* XXH3 over key, timestamp, seq and canonical encoding: what the replica stores and verifies. */
+/* XXH3 over key, timestamp, seq, birth and canonical encoding: what the replica stores and
+ * verifies. */
 guint64 qfs_record_checksum(const QfsRecord *record);
 
 /* XXH3 over key, timestamp and all but the bytes of the tail, for which `digest` stands: which
@@ -224,7 +231,7 @@ char *qfs_dir_text(guint64 dir);
  * be NULL) tells a length error from others. */
 gboolean qfs_name_is_valid(const char *name, gboolean *out_too_long);
 
-/* Placement hash of a key: XXH3 of its bytes, never 0. */
+/* Placement hash of a key: XXH3 of its bytes, never 0. A past key has that of its living key. */
 guint64 qfs_key_hash(const char *key);
 
 G_END_DECLS

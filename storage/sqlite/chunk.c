@@ -291,7 +291,7 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
 
 /* Runs a DELETE of chunk rows whose first three parameters are bound by bind_place. */
 static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId object, guint64 index,
-                            guint64 version, GError **error) {
+                            guint64 version, guint64 from, GError **error) {
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, id, error);
@@ -300,6 +300,8 @@ static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId ob
   bind_place(statement, object, index);
   if (sqlite3_bind_parameter_count(statement) >= 4)
     qfs_bind_ordered(statement, 4, version);
+  if (sqlite3_bind_parameter_count(statement) >= 5)
+    qfs_bind_ordered(statement, 5, from);
   gboolean row;
   do {
     if (!qfs_connection_step(connection, statement, &row, error))
@@ -312,14 +314,15 @@ static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId ob
   return TRUE;
 }
 
-gboolean qfs_chunk_store_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 keep,
-                              GError **error) {
-  return delete_rows(qfs_connection(replica), QFS_SQL_CHUNK_TRIM, object, index, keep, error);
+gboolean qfs_chunk_store_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 from,
+                              guint64 keep, GError **error) {
+  return delete_rows(qfs_connection(replica), QFS_SQL_CHUNK_TRIM, object, index, keep, from, error);
 }
 
 gboolean qfs_chunk_store_remove(QfsReplica *replica, QfsObjectId object, guint64 index,
                                 guint64 version, GError **error) {
-  return delete_rows(qfs_connection(replica), QFS_SQL_CHUNK_REMOVE, object, index, version, error);
+  return delete_rows(qfs_connection(replica), QFS_SQL_CHUNK_REMOVE, object, index, version, 0,
+                     error);
 }
 
 gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint limit,
@@ -327,7 +330,7 @@ gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint lim
   QfsConnection *connection = qfs_connection(replica);
   gboolean row;
 
-  if (!delete_rows(connection, QFS_SQL_CHUNK_DROP, object, limit, 0, error)) /* ?3: LIMIT */
+  if (!delete_rows(connection, QFS_SQL_CHUNK_DROP, object, limit, 0, 0, error)) /* ?3: LIMIT */
     return FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_CHUNK_ANY, error);
   if (statement == NULL)

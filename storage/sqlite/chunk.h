@@ -9,8 +9,8 @@ gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError 
 gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 index,
                              guint64 max_version, QfsChunk **out_chunk, gboolean *out_newer,
                              GError **error);
-gboolean qfs_chunk_store_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 keep,
-                              GError **error);
+gboolean qfs_chunk_store_trim(QfsReplica *replica, QfsObjectId object, guint64 index, guint64 from,
+                              guint64 keep, GError **error);
 gboolean qfs_chunk_store_remove(QfsReplica *replica, QfsObjectId object, guint64 index,
                                 guint64 version, GError **error);
 gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint limit,

@@ -60,7 +60,9 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
 }
 
 /* Counts a row in (+1) or out (-1). A count that rot made wrong stays at 0. */
-static void count_row(QfsConnection *connection, QfsCounted row, int change) {
+static void count_row(QfsConnection *connection, const char *key, QfsCounted row, int change) {
+  if (row.kind != QFS_KIND_TOMBSTONE && qfs_key_is_past(key))
+    return;
   QfsCounters *counters = &connection->counters;
   guint64 *counter = row.kind == QFS_KIND_TOMBSTONE ? &counters->tombstones : &counters->records;
   if (change > 0) {
@@ -109,8 +111,8 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
     return FALSE;
   const QfsCounted now = qfs_record_counted(record);
   if (old.kind >= 0)
-    count_row(connection, old, -1);
-  count_row(connection, now, +1);
+    count_row(connection, record->key, old, -1);
+  count_row(connection, record->key, now, +1);
   qfs_version_cache_note(connection->versions, record->key, record->timestamp, now.kind,
                          now.value_bytes);
   return TRUE;
@@ -251,7 +253,7 @@ static gboolean remove_row(QfsConnection *connection, const char *key, GError **
     return TRUE;
   if (!delete_row(connection, key, error))
     return FALSE;
-  count_row(connection, stored, -1);
+  count_row(connection, key, stored, -1);
   return TRUE;
 }
 

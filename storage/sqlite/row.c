@@ -19,6 +19,7 @@ enum {
   COLUMN_NAME,
   COLUMN_TIMESTAMP,
   COLUMN_SEQ,
+  COLUMN_BIRTH,
   COLUMN_KIND,
   COLUMN_NUMBER,
   COLUMN_MODE,
@@ -59,6 +60,7 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
   qfs_row_bind_key(statement, first, record->key);
   qfs_bind_u64(statement, first + COLUMN_TIMESTAMP, record->timestamp);
   qfs_bind_u64(statement, first + COLUMN_SEQ, record->seq);
+  qfs_bind_u64(statement, first + COLUMN_BIRTH, record->birth);
   sqlite3_bind_int64(statement, first + COLUMN_KIND,
                      (gint64)record->kind | (gint64)attr->nlink << 8);
   qfs_bind_u64(statement, first + COLUMN_NUMBER, record->number);
@@ -110,6 +112,7 @@ static QfsRecord *read_columns(sqlite3_stmt *row, gboolean with_tail) {
 
   record->timestamp = qfs_column_u64(row, COLUMN_TIMESTAMP);
   record->seq = qfs_column_u64(row, COLUMN_SEQ);
+  record->birth = qfs_column_u64(row, COLUMN_BIRTH);
   gint64 kind = sqlite3_column_int64(row, COLUMN_KIND);
   record->kind = QFS_ROW_KIND(kind);
   attr->nlink = QFS_ROW_NLINK(kind);

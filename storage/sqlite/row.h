@@ -19,7 +19,7 @@ typedef enum {
 #define QFS_ROW_KIND(column) ((QfsKind)((column)&255))
 #define QFS_ROW_NLINK(column) ((guint32)((column) >> 8))
 
-#define QFS_ROW_HEAD_COLUMNS 23
+#define QFS_ROW_HEAD_COLUMNS 24
 /* Columns of a whole row; what a statement selects beside it comes after. */
 #define QFS_ROW_COLUMNS (QFS_ROW_HEAD_COLUMNS + 1)
 

@@ -46,6 +46,7 @@
   "  name TEXT NOT NULL,              -- what follows; '' in '' is the root\n"                     \
   "  timestamp INTEGER NOT NULL,      -- unsigned, the greatest wins\n"                            \
   "  seq INTEGER NOT NULL,            -- operation that wrote it: epoch << 35 | counter\n"         \
+  "  birth INTEGER NOT NULL,          -- operation that first wrote this version\n"                \
   "  kind INTEGER NOT NULL,           -- 0 tombstone 1 value 2 directory 3 symlink 4 special 5 "   \
   "link\n"                                                                                         \
   "                                   -- + 256 * number of links that name it\n"                   \
@@ -90,7 +91,8 @@
 /* Whoever has a file's number finds its name. */
 #define NUMBER_INDEX "CREATE INDEX record_number ON record (number) WHERE kind <> 0;\n"
 
-/* Every key's newest version, tombstones included. Catch-up reads in the order of operations. */
+/* Every key's newest version, tombstones included, and past versions (record/past_key.h).
+ * Catch-up reads in the order of operations. */
 #define RECORD_TABLE                                                                               \
   "CREATE TABLE record (\n" RECORD_COLUMNS "  data BLOB NOT NULL,              -- the value from " \
   "tail_offset on; a symlink's target; a link's file\n"                                            \
@@ -120,7 +122,7 @@
   "  size,\n"                                                                                      \
   "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 THEN data END AS value -- NULL: in "    \
   "chunks\n"                                                                                       \
-  "FROM record LEFT JOIN directory USING (dir);\n"
+  "FROM record LEFT JOIN directory USING (dir) WHERE dir NOT LIKE '/past/%';\n"
 
 /* The same of chunk. The bytes of block N begin at 65536 * N in replica.db-data. */
 #define CHUNKS_VIEW                                                                                \

@@ -7,17 +7,18 @@
 
 /* Columns that a record is read from; row.h knows their positions. */
 #define HEAD                                                                                       \
-  "dir, name, timestamp, seq, kind, number, mode, uid, gid, rdev, size, atime_ns, mtime_ns,"       \
-  " ctime_ns, btime_ns, digest, object_placement, object_unique, tail_offset, checksum,"           \
-  " head_checksum, xattrs, spans"
+  "dir, name, timestamp, seq, birth, kind, number, mode, uid, gid, rdev, size, atime_ns,"          \
+  " mtime_ns, ctime_ns, btime_ns, digest, object_placement, object_unique, tail_offset,"           \
+  " checksum, head_checksum, xattrs, spans"
 /* A listing shows where a symlink points to and which file a link names, and reads no other
  * data. */
 #define HEAD_AND_TARGET HEAD ", CASE WHEN kind & 255 IN (3, 5) THEN data END"
 #define BODY HEAD ", data"
-#define BODY_PLACES "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?"
+#define BODY_PLACES "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?"
 #define BODY_EXCLUDED                                                                              \
-  "timestamp = excluded.timestamp, seq = excluded.seq, mode = excluded.mode, uid = excluded.uid,"  \
-  " gid = excluded.gid, rdev = excluded.rdev, size = excluded.size,"                               \
+  "timestamp = excluded.timestamp, seq = excluded.seq, birth = excluded.birth,"                    \
+  " mode = excluded.mode, uid = excluded.uid, gid = excluded.gid,"                                 \
+  " rdev = excluded.rdev, size = excluded.size,"                                                   \
   " atime_ns = excluded.atime_ns, mtime_ns = excluded.mtime_ns,"                                   \
   " ctime_ns = excluded.ctime_ns, btime_ns = excluded.btime_ns,"                                   \
   " digest = excluded.digest, object_placement = excluded.object_placement,"                       \
@@ -98,7 +99,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                                      " ORDER BY seq, " QFS_SCHEMA_KEY,
     [QFS_SQL_RECORD_LIST] =
         "SELECT " HEAD_AND_TARGET " FROM record WHERE dir = ?1 AND name > ?2 ORDER BY name",
-    [QFS_SQL_RECORD_NUMBERED] = "SELECT " HEAD " FROM record WHERE kind <> 0 AND number = ?1",
+    [QFS_SQL_RECORD_NUMBERED] = "SELECT " HEAD " FROM record WHERE kind <> 0 AND number = ?1"
+                                " AND dir NOT LIKE '/past/%'",
     [QFS_SQL_RECORD_LIST_WHOLE] =
         "SELECT " BODY " FROM record WHERE dir = ?1 AND name > ?2 ORDER BY name",
     [QFS_SQL_RECORD_WALK] =
@@ -124,7 +126,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_CHUNK_INDEX_CHECK] =
         "SELECT 1 WHERE 0 IN (" NEIGHBOURS("chunk", CHUNK_KEY, "?1, ?2, ?3, ?4", "1") ")",
     [QFS_SQL_CHUNK_TRIM] =
-        "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 RETURNING " CHUNK_PLACE,
+        "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version < ?4 AND version >= ?5"
+        " RETURNING " CHUNK_PLACE,
     [QFS_SQL_CHUNK_REMOVE] =
         "DELETE FROM chunk WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4 RETURNING " CHUNK_PLACE,
     [QFS_SQL_CHUNK_DROP] = "DELETE FROM chunk WHERE " CHUNK_IS " AND (idx, version) IN"

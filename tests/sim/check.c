@@ -400,6 +400,7 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   case QFS_BUSY:
   case QFS_TOO_MANY_LINKS:
   case QFS_DENIED:
+  case QFS_UNSUPPORTED:
     break;
   }
 }

@@ -213,7 +213,7 @@ static gboolean put_with_chunk(Disk *disk, guint64 i, gboolean durable) {
 static gboolean trim_chunks(Disk *disk, guint64 keep) {
   const QfsReplicaOps *ops = disk->replica->ops;
   return ops->begin(disk->replica, NULL) &&
-         ops->chunk_trim(disk->replica, (QfsObjectId){1, 1}, 0, keep, NULL) &&
+         ops->chunk_trim(disk->replica, (QfsObjectId){1, 1}, 0, 0, keep, NULL) &&
          ops->commit(disk->replica, FALSE, NULL);
 }
 

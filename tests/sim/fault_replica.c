@@ -337,9 +337,9 @@ static gboolean fault_chunk_get(QfsReplica *self, QfsObjectId object, guint64 in
                                 GError **error) {
   PASS(step, chunk_get, object, index, max_version, out, newer);
 }
-static gboolean fault_chunk_trim(QfsReplica *self, QfsObjectId object, guint64 index, guint64 keep,
-                                 GError **error) {
-  PASS(step, chunk_trim, object, index, keep);
+static gboolean fault_chunk_trim(QfsReplica *self, QfsObjectId object, guint64 index, guint64 from,
+                                 guint64 keep, GError **error) {
+  PASS(step, chunk_trim, object, index, from, keep);
 }
 static gboolean fault_chunk_remove(QfsReplica *self, QfsObjectId object, guint64 index,
                                    guint64 version, GError **error) {

@@ -231,6 +231,7 @@ static SimOutcome outcome_of(const QfsRequest *request) {
   case QFS_BUSY:
   case QFS_TOO_MANY_LINKS:
   case QFS_DENIED:
+  case QFS_UNSUPPORTED:
     return SIM_REFUSED;
   case QFS_UNKNOWN:
   case QFS_IO:

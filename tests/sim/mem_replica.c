@@ -212,7 +212,8 @@ static gboolean mem_numbered(QfsReplica *self, guint64 number, GPtrArray *out, G
   for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
        at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
-    if (!qfs_record_exists(row->record) || row->record->number != number)
+    if (!qfs_record_exists(row->record) || row->record->number != number ||
+        qfs_key_is_past(row->record->key))
       continue;
     if (!is_readable(self, row, error))
       return cut_back(out, start);
@@ -377,11 +378,11 @@ static gboolean mem_chunk_get(QfsReplica *self, QfsObjectId object, guint64 inde
   return TRUE;
 }
 
-static gboolean mem_chunk_trim(QfsReplica *self, QfsObjectId object, guint64 index, guint64 keep,
-                               GError **error) {
+static gboolean mem_chunk_trim(QfsReplica *self, QfsObjectId object, guint64 index, guint64 from,
+                               guint64 keep, GError **error) {
   MemDisk *disk = writable(self);
   for (;;) {
-    QfsChunk probe = {.object = object, .index = index, .version = 0};
+    QfsChunk probe = {.object = object, .index = index, .version = from};
     GTreeNode *at = g_tree_lower_bound(disk->chunks, &probe);
     const QfsChunk *chunk = at != NULL ? g_tree_node_value(at) : NULL;
     if (chunk == NULL || !same_place(chunk, object, index) || chunk->version >= keep)

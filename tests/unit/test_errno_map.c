@@ -26,6 +26,7 @@ static const struct {
     {QFS_BUSY, EBUSY},
     {QFS_TOO_MANY_LINKS, EMLINK},
     {QFS_DENIED, EACCES},
+    {QFS_UNSUPPORTED, EOPNOTSUPP},
 };
 
 static void test_every_status(void) {
@@ -34,7 +35,7 @@ static void test_every_status(void) {
   /* The table is complete: its statuses are consecutive and the next number has no name. */
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     g_assert_cmpint((int)table[i].status, ==, (int)i);
-  g_assert_cmpint((int)QFS_DENIED + 1, ==, (int)G_N_ELEMENTS(table));
+  g_assert_cmpint((int)QFS_UNSUPPORTED + 1, ==, (int)G_N_ELEMENTS(table));
 }
 
 static void test_never_misleading(void) {

@@ -64,7 +64,7 @@ static void chunk_trim_and_remove(Fixture *fixture, gconstpointer data) {
     put_chunk(replica, object, 1, versions[i], i + 1, "y");
   }
   begin(replica);
-  g_assert_true(replica->ops->chunk_trim(replica, object, 0, 30, NULL));
+  g_assert_true(replica->ops->chunk_trim(replica, object, 0, 0, 30, NULL));
   g_assert_true(replica->ops->chunk_remove(replica, object, 1, 20, NULL));
   g_assert_true(replica->ops->chunk_remove(replica, object, 1, 21, NULL));
   commit(replica);

@@ -71,15 +71,6 @@ void qfs_chunk_gc_want(QfsCoordinator *c) {
   c->chunk_gc.seq = 0;
 }
 
-/* A number of nothing: when the settled mark has passed it, it has passed all rows that are there
- * now. Those of earlier lives may be numbered above everything that this one did. */
-static guint64 move_mark(QfsCoordinator *c) {
-  guint64 seq = qfs_next_seq(c);
-  c->settle.n_issued++;
-  qfs_settle_dirty(c);
-  return seq;
-}
-
 static gboolean may_run(const QfsCoordinator *c) {
   return qfs_tombstone_gc_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
 }
@@ -149,6 +140,21 @@ static guint needed_row(const QfsChunkGc *r, const QfsRecord *record, guint from
   return to;
 }
 
+/* A loss of power may take a version and leave its past copy. Later versions then have a gap where
+ * the rows of that copy lie, and the gap must stay open while these do. */
+static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
+  gboolean past_owns = FALSE, living_lacks = FALSE;
+  for (guint k = 0; k < r->records->len; k++) {
+    const QfsRecord *record = r->records->pdata[k];
+    if (!qfs_object_equal(record->object, row->object))
+      continue;
+    const gboolean owns = qfs_record_owns(record, row->version);
+    past_owns |= qfs_key_is_past(record->key) && owns;
+    living_lacks |= !qfs_key_is_past(record->key) && !owns;
+  }
+  return past_owns && living_lacks;
+}
+
 /* Adds those rows of a group (one object, one index, in the order of their numbers) that can go. */
 static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
                         GPtrArray *garbage) {
@@ -172,6 +178,8 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
   for (guint i = 0; i < n; i++) {
     const QfsChunk *row = r->rows->pdata[from + i];
     gboolean may_be_read = needed[i] || (pinned && (named == 0 || owned[i]));
+    if (may_be_read && is_in_gap(r, row) && !BROKEN(gap_of_past_version_closed))
+      r->whole = FALSE;
     if (may_be_read)
       continue;
     QfsChunk *name = g_memdup2(row, sizeof *row);
@@ -291,7 +299,7 @@ static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->whole) {
     c->chunk_gc.proving = TRUE;
     c->chunk_gc.proof = QFS_SEQ(r->epoch, 0);
-    c->chunk_gc.proof_seq = move_mark(c);
+    c->chunk_gc.proof_seq = qfs_settle_position(c);
   } else {
     qfs_chunk_gc_want(c);
     c->chunk_gc.at_us = c->env->now_us(c->env) + RETRY_US;
@@ -376,7 +384,7 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
   if (c->chunk_gc.run != NULL || !c->chunk_gc.wanted || !may_run(c))
     return;
   if (c->chunk_gc.seq == 0)
-    c->chunk_gc.seq = move_mark(c);
+    c->chunk_gc.seq = qfs_settle_position(c);
   if (c->settle.told < c->chunk_gc.seq)
     return;
   if (now_us < c->chunk_gc.at_us || BROKEN(reclaimed_by_nobody))

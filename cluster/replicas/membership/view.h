@@ -82,6 +82,9 @@ void qfs_partial_starts_settled(const QfsCoordinator *c, QfsView *view);
 void qfs_settle_dirty(QfsCoordinator *c);
 /* Without the usual delay: what is not settled makes further work dear. */
 void qfs_settle_soon(QfsCoordinator *c);
+/* The number of an operation that does nothing. When the settled mark has passed it, it has passed
+ * all rows that are there now, also those of earlier lives. */
+guint64 qfs_settle_position(QfsCoordinator *c);
 void qfs_settle_now(QfsCoordinator *c);
 void qfs_settle_tick(QfsCoordinator *c, gint64 now_us);
 

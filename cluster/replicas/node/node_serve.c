@@ -321,6 +321,15 @@ static gboolean serve_digest_chunks(QfsNode *node, const QfsMessage *request, Qf
   return qfs_digest_chunks(node->replica, node->number, request, reply, error);
 }
 
+static gboolean serve_walk(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
+                           GError **error) {
+  g_autoptr(GPtrArray) bad = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
+  reply->records = qfs_records_new();
+  return node->replica->ops->record_walk(node->replica, request->key, request->until, FALSE,
+                                         request->limit, reply->records, bad, &reply->until,
+                                         &reply->more, error);
+}
+
 /* Chunks. */
 
 static gboolean serve_chunks(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
@@ -403,7 +412,7 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
       ok = discard_object(node, chunk->object, error);
       break;
     case QFS_DISCARD_OLDER:
-      ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index,
+      ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index, request->id,
                                     chunk->version + BROKEN(discard_too_much), error);
       break;
     case QFS_DISCARD_VERSION:
@@ -447,6 +456,7 @@ static const struct {
     [QFS_MESSAGE_DIGEST] = {serve_digest, FALSE},
     [QFS_MESSAGE_DIGEST_CHUNKS] = {serve_digest_chunks, FALSE},
     [QFS_MESSAGE_WAKE] = {serve_wake, TRUE},
+    [QFS_MESSAGE_WALK] = {serve_walk, FALSE},
 };
 
 gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *reply,

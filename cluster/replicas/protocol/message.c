@@ -28,6 +28,7 @@ static const char *const type_names[] = {
     "digest",
     "digest-chunks",
     "wake",
+    "walk",
     "heartbeat",
 };
 

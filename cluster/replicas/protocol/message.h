@@ -74,6 +74,9 @@ typedef enum {
    * end. With `holders` all rows, of whatever operation */
   QFS_MESSAGE_DIGEST_CHUNKS,
   QFS_MESSAGE_WAKE, /* woken -> woken */
+  /* rows after key up to until, at most limit -> records, without tails; more: it got to `until`
+   * only. Bad rows are left out */
+  QFS_MESSAGE_WALK,
   /* answered by whoever carries messages to the node, at once and without the node: its process is
    * there, whatever its disk does */
   QFS_MESSAGE_HEARTBEAT,
@@ -82,7 +85,7 @@ typedef enum {
 
 typedef enum {
   QFS_DISCARD_OBJECT,  /* all rows of the object */
-  QFS_DISCARD_OLDER,   /* rows of (object, index) older than version */
+  QFS_DISCARD_OLDER,   /* rows of (object, index) older than version, from the message's `id` on */
   QFS_DISCARD_VERSION, /* exactly that row */
 } QfsDiscard;
 

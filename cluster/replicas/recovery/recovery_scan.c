@@ -134,8 +134,11 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
 
 /* ---- completing what was found ---- */
 
+/* Past versions go first (prerequisites.c). */
 static gint by_key(gconstpointer a, gconstpointer b) {
-  return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
+  const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
+  return qfs_key_is_past(x) != qfs_key_is_past(y) ? qfs_key_is_past(y) - qfs_key_is_past(x)
+                                                  : strcmp(x, y);
 }
 
 static gint by_seq(gconstpointer a, gconstpointer b) {
@@ -175,6 +178,8 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   if (BROKEN(recovery_old_numbers))
     copy->seq = record->seq;
   message->first_seq = record->seq;
+  if (BROKEN(copy_gets_new_birth))
+    copy->birth = copy->seq;
   g_ptr_array_add(message->records, copy);
   guint64 hash = qfs_key_hash(record->key);
   c->recovery->in_flight++;

@@ -272,8 +272,10 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     winner = key->acked;
   else if (!readable && work->needed && !may_return(c, key->hash, work->asked)) {
     winner = copy_of_others(c, work);
-    if (winner == NULL)
+    if (winner == NULL) {
       qfs_key_find_path(c, key->key, tell_removed, NULL);
+      QFS_ANNOUNCE(record_lost, c, key->key);
+    }
   } else if (!readable)
     work->failed = TRUE;
   else if (key->have_base && qfs_record_compare(key->acked, winner) != 0) {

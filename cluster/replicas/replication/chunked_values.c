@@ -16,6 +16,7 @@ typedef struct {
   guint64 round;  /* of settling that began when the operation was at all holders; 0: not yet */
   guint64 intent; /* or 0 */
   QfsDiscard discard;
+  guint64 from; /* of QFS_DISCARD_OLDER */
   QfsObjectId id;
   GPtrArray *chunks;
 } Garbage;
@@ -156,7 +157,7 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
   Garbage *garbage = g_slice_new(Garbage);
   garbage->seq = seq;
   garbage->round = 0;
-  garbage->intent = 0;
+  garbage->intent = garbage->from = 0;
   garbage->discard = discard;
   garbage->id = id;
   garbage->chunks = chunks;
@@ -168,6 +169,11 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
   }
   g_queue_push_tail(&c->chunks.garbage, garbage);
   qfs_settle_dirty(c);
+}
+
+void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks) {
+  qfs_garbage_add(c, seq, QFS_DISCARD_OLDER, ((const QfsChunk *)chunks->pdata[0])->object, chunks);
+  ((Garbage *)g_queue_peek_tail(&c->chunks.garbage))->from = from;
 }
 
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
@@ -223,6 +229,7 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, peer->index);
     message->discard = garbage->discard;
+    message->id = garbage->from;
     message->chunks = g_ptr_array_ref(garbage->chunks);
     qfs_rpc_send(c, peer, message, NULL, NULL);
   }

@@ -29,6 +29,8 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
  * `chunks` over. */
 void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
                      GPtrArray *chunks);
+/* The same of the rows that `chunks` replace. Those of writes before `from` stay. */
+void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks);
 /* The intent `id` is removed everywhere once the batch of operation `seq` is durable at all
  * holders. */
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);

@@ -8,7 +8,8 @@
  * R2. A node can be replaced if nodes on other disks suffice that have space for the write, and for
  *     their share of what it holds.
  * R3. A write fails with QFS_NO_SPACE by fresh figures only, and while garbage is being collected
- *     it waits, for half its time.
+ *     it waits, for half its time. Automatic moments end first, and while they give their room back
+ *     that time begins again at each step.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -60,8 +61,11 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
   qfs_op_unref(c, op);
 }
 
-gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
-  return c->chunks.garbage.length > 0 && !BROKEN(room_not_awaited) &&
+gboolean qfs_space_may_come(QfsCoordinator *c, gint64 since_us) {
+  QFS_ANNOUNCE(space_lacks, c);
+  const gboolean is_collecting = c->chunks.garbage.length > 0 || c->past.gave_way_us != 0;
+  since_us = MAX(since_us, c->past.made_room_us);
+  return is_collecting && !BROKEN(room_not_awaited) &&
          c->env->now_us(c->env) - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 

@@ -3,8 +3,9 @@
  * Its chunks: after a loss of power the record may be all that is left of a value, and would be
  * spread with holes. And the intents of earlier batches that changed its key: the record may be all
  * that is left of what the batch did, or of what was written over that, and the other parts would
- * not be rolled forward. Both as far as they are not settled; what is at all who are to have it is
- * retained until then, and sent again when others are to have it (replicated_write.c).
+ * not be rolled forward. And the past versions of its key: a moment would lack the key. All as far
+ * as they are not settled; what is at all who are to have it is retained until then, and sent again
+ * when others are to have it (replicated_write.c).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -98,7 +99,7 @@ gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id) {
 gboolean qfs_write_waits_for(const QfsReplicatedWrite *write, const QfsReplicatedWrite *first) {
   if (first->message->chunks != NULL)
     return qfs_write_names(write, ((const QfsChunk *)first->message->chunks->pdata[0])->object);
-  if (first->message->type != QFS_MESSAGE_INTENT || write->message->records == NULL)
+  if (!first->precedes_versions || write->message->records == NULL)
     return FALSE;
   for (guint i = 0; i < write->n_hashes && !is_part_of(write, first); i++)
     if (has_hash(first, write->hashes[i]))

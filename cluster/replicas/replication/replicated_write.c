@@ -37,17 +37,31 @@ QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write)
 
 /* Do others wait for it (prerequisites.c)? */
 static gboolean comes_first(const QfsReplicatedWrite *write) {
-  return write->message->chunks != NULL || write->message->type == QFS_MESSAGE_INTENT;
+  return write->message->chunks != NULL || write->precedes_versions;
+}
+
+/* The key whose later versions wait for a record that comes first; newly allocated. */
+static char *key_behind(const QfsRecord *record) {
+  char *living = qfs_past_key_living(record->key, NULL);
+  return living != NULL ? living : g_strdup(record->key);
+}
+
+static gboolean precedes_versions(const QfsMessage *message) {
+  if (message->type != QFS_MESSAGE_APPLY || BROKEN(version_before_its_past))
+    return message->type == QFS_MESSAGE_INTENT;
+  const QfsRecord *record = message->records->pdata[0];
+  return qfs_key_is_past(record->key) && qfs_record_exists(record) &&
+         !qfs_key_is_in(record->key, QFS_MOMENTS_DIR);
 }
 
 /* From its start until it is settled. */
 static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
-    const QfsRecord *record = write->message->records->pdata[i];
-    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, record->key);
+    g_autofree char *key = key_behind(write->message->records->pdata[i]);
+    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
     if (intents == NULL) {
       intents = g_ptr_array_new();
-      g_hash_table_insert(c->writes.intents_of, g_strdup(record->key), intents);
+      g_hash_table_insert(c->writes.intents_of, g_steal_pointer(&key), intents);
     }
     g_ptr_array_add(intents, write);
   }
@@ -55,16 +69,16 @@ static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
 
 static void forget_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
-    const QfsRecord *record = write->message->records->pdata[i];
-    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, record->key);
+    g_autofree char *key = key_behind(write->message->records->pdata[i]);
+    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
     g_ptr_array_remove(intents, write);
     if (intents->len == 0)
-      g_hash_table_remove(c->writes.intents_of, record->key);
+      g_hash_table_remove(c->writes.intents_of, key);
   }
 }
 
 static void write_free(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  if (write->message->type == QFS_MESSAGE_INTENT)
+  if (write->precedes_versions)
     forget_intent(c, write);
   c->writes.bytes -= write->bytes;
   qfs_message_free(write->message);
@@ -127,7 +141,8 @@ static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedW
 
 /* Applied nowhere and refused for lack of space everywhere it could have gone. */
 static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  if (write->on_refused == NULL || qfs_space_may_come(c, write->full_since_us))
+  if (write->full_since_us == 0 || qfs_space_may_come(c, write->full_since_us) ||
+      write->on_refused == NULL)
     return FALSE;
   /* Chunks that cannot reach a write quorum are taken back: no record names them yet. */
   if (write->message->chunks != NULL && write->full != 0 && write->outstanding == 0 &&
@@ -244,7 +259,9 @@ static void send_obsolete(QfsCoordinator *c, guint64 seq) {
 static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    write->obsolete |= qfs_write_names(write, id);
+    /* Later versions wait for a past one, so that it must not wait for them. */
+    write->obsolete |= qfs_write_names(write, id) &&
+                       !(write->precedes_versions && write->message->type == QFS_MESSAGE_APPLY);
     c->writes.has_obsolete |= write->obsolete;
   }
 }
@@ -345,7 +362,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   c->writes.bytes += write->bytes;
   write->link.data = write;
   g_queue_push_tail_link(&c->writes.under_way, &write->link);
-  if (message->type == QFS_MESSAGE_INTENT) {
+  write->precedes_versions = precedes_versions(message);
+  if (write->precedes_versions) {
     g_ptr_array_add(c->writes.intents, write);
     note_intent(c, write);
   }
@@ -436,7 +454,7 @@ static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
     g_queue_insert_before_link(&c->writes.under_way, after, &write->link);
   if (write->message->chunks != NULL)
     qfs_object_add_write(c, write); /* records that name them wait for them once more */
-  if (write->message->type == QFS_MESSAGE_INTENT)
+  if (write->precedes_versions)
     /* so do parts of it, and what is written over them */
     g_ptr_array_add(c->writes.intents, write);
 }

@@ -22,6 +22,7 @@ struct QfsReplicatedWrite {
   gint64 full_since_us; /* first answer for lack of space; 0: none */
   gboolean tainted;     /* lack of space does not prove that it was not applied */
   gboolean quorum;
+  gboolean precedes_versions; /* an intent or a past version: later versions of its keys wait */
   /* what it names is being discarded: newer versions are known, and a node gets these before */
   gboolean obsolete;
   /* complete when all holders have it, though the in-sync set be smaller than a write quorum */

@@ -27,6 +27,13 @@ void qfs_settle_dirty(QfsCoordinator *c) {
   qfs_wake_at(c, c->settle.at_us);
 }
 
+guint64 qfs_settle_position(QfsCoordinator *c) {
+  const guint64 seq = qfs_next_seq(c);
+  c->settle.n_issued++;
+  qfs_settle_dirty(c);
+  return seq;
+}
+
 static void settle_finish(QfsCoordinator *c) {
   c->settle.is_running = FALSE;
   c->settle.done = c->settle.id;

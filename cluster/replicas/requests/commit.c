@@ -16,8 +16,19 @@ static void tell_watchers(const QfsTransaction *t) {
     config->changed(&t->txn.events[i], config->changed_data);
 }
 
+/* past_state.h H2 */
+static void keep_replaced(QfsTransaction *t) {
+  QFS_ANNOUNCE(before_change, t->c);
+  t->moment = qfs_past_newest(t->c);
+  for (guint i = 0; t->moment != 0 && i < t->txn.n_writes; i++)
+    if (qfs_past_needs(t->c, t->txn.writes[i].base))
+      qfs_past_keep(t->c, t->txn.writes[i].base);
+}
+
 QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   QfsCoordinator *c = t->c;
+  if (!t->is_note)
+    keep_replaced(t);
   const guint64 seq = qfs_next_seq(c);
   QfsMessage *message = qfs_message_new(type, 0);
   message->durable = (t->txn.is_durable || c->config.sync) && !BROKEN(durable_not_asked);
@@ -27,6 +38,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
     QfsRecord *record = t->txn.writes[i].record;
     g_assert(qfs_record_compare(record, key->newest) > 0); /* coordinator.h C2 */
     record->seq = seq;
+    record->birth = t->is_note ? t->txn.writes[i].base->birth : seq;
     qfs_record_unref(key->newest);
     key->newest = qfs_record_ref(record);
     qfs_key_bump(c, key->hash);
@@ -40,13 +52,23 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   return message;
 }
 
+/* No living record names the object of `base` any more. Past ones may, if it is as old as a
+ * moment. */
+static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
+  if (t->moment != 0 && qfs_spans_get(base->spans, 0).lo <= t->moment &&
+      !BROKEN(past_object_dropped))
+    qfs_past_sweep_object(t->c, seq, base->object);
+  else
+    qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
+}
+
 void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
   /* Not sooner: a write that is refused must not cost the old value its chunks. */
   for (guint i = 0; i < txn->n_writes; i++)
     if (qfs_txn_drops_object(txn, i))
-      qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, txn->writes[i].base->object, NULL);
+      drop_object(t, seq, txn->writes[i].base);
   if (BROKEN(garbage_early))
     qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);

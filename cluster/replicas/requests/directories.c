@@ -37,7 +37,7 @@ typedef struct {
 } Search;
 
 void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record) {
-  if (record->kind != QFS_KIND_DIRECTORY || record->number == 0)
+  if (record->kind != QFS_KIND_DIRECTORY || record->number == 0 || qfs_key_is_past(record->key))
     return;
   const char *known = g_hash_table_lookup(c->directories.places, by_number(record->number));
   if (known != NULL && strcmp(known, record->key) == 0)

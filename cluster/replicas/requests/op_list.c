@@ -108,7 +108,8 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
     if (BROKEN(list_without_memory) || !key->have_base)
       continue;
     if (page->number != 0) {
-      g_ptr_array_add(keys, key);
+      if (!qfs_key_is_past(key->key))
+        g_ptr_array_add(keys, key);
       continue;
     }
     if (dir_len != len || memcmp(key->key, page->dir, len) != 0 || name[0] == '\0' ||
@@ -322,6 +323,11 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
             request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, listed,
             qfs_op_ref(op));
+}
+
+void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
+                    QfsListDone done, gpointer data) {
+  list_page(c, op, dir, after, limit, LIST_NAMES, done, data);
 }
 
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,

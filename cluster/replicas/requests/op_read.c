@@ -38,6 +38,20 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   qfs_op_unref(c, op);
 }
 
+/* `met_newer`: a chunk without a row had one of a newer write. The rows of a past version stay as
+ * long as its moment does. */
+static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
+  QfsRequest *request = op->request;
+  if (request->moment == 0 && met_newer) {
+    qfs_fetch(c, request->record->key, hole_compared, qfs_op_ref(op));
+    return;
+  }
+  const gboolean is_kept = request->moment == 0 || qfs_past_use(c, request->moment);
+  if (!is_kept)
+    g_clear_pointer(&request->data, g_bytes_unref);
+  qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
+}
+
 static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsRequest *request = op->request;
@@ -52,10 +66,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   } else {
     request->data =
         qfs_value_join(record, request->offset, request->length, read->chunks, read->count);
-    if (read->newer)
-      qfs_fetch(c, record->key, hole_compared, qfs_op_ref(op));
-    else
-      qfs_op_finish(c, op, QFS_OK);
+    end_reading(c, op, read->newer);
   }
   qfs_op_unref(c, op);
 }
@@ -95,7 +106,7 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
   request->length = MIN(request->length, size - request->offset);
   if (request->offset >= record->tail_offset || request->length == 0) {
     request->data = qfs_value_join(record, request->offset, request->length, NULL, 0);
-    qfs_op_finish(c, op, QFS_OK);
+    end_reading(c, op, FALSE);
     return;
   }
   qfs_wake_at(c, op->deadline_us);
@@ -149,10 +160,7 @@ static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index);
 
 static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
   op->request->offset = MIN(offset, op->request->record->attr.size);
-  if (seek_of(op)->newer)
-    qfs_fetch(c, op->request->record->key, hole_compared, qfs_op_ref(op));
-  else
-    qfs_op_finish(c, op, QFS_OK);
+  end_reading(c, op, seek_of(op)->newer);
 }
 
 /* A row may be lost at one of two holders: bytes are where either has them, a hole is where both

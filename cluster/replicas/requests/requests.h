@@ -28,6 +28,9 @@ gboolean qfs_record_is_away(const QfsRecord *record);
 /* One page of a directory, in the order of names. `entries` is borrowed, NULL unless QFS_OK. */
 typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
                             gpointer data);
+/* As QFS_REQUEST_LIST; `op` waits for the answer. */
+void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
+                    QfsListDone done, gpointer data);
 /* After name `after` (NULL: from the first), with data, and tombstones where keys were deleted. */
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data);

@@ -196,9 +196,18 @@ static gboolean has_read_acknowledged(const QfsTransaction *t) {
   return TRUE;
 }
 
+/* A past version is an acknowledged one: one that is on its way may still be refused. */
+static gboolean keeps_past(const QfsTransaction *t) {
+  for (guint i = 0; i < t->txn.n_writes; i++)
+    if (qfs_past_needs(t->c, t->txn.writes[i].base))
+      return TRUE;
+  return FALSE;
+}
+
 static void carry_out(QfsTransaction *t) {
   const QfsTxn *txn = &t->txn;
-  if ((txn->n_events == 0 && !has_read_acknowledged(t)) || !qfs_chunks_may_move(t))
+  if (((txn->n_events == 0 || keeps_past(t)) && !has_read_acknowledged(t)) ||
+      !qfs_chunks_may_move(t))
     return;
   if (txn->confirms)
     qfs_commit_confirm(t);
@@ -222,6 +231,7 @@ void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
   qfs_txn_reset(&t->txn, op->request);
   t->n_asked = 0;
   t->is_stopped = FALSE;
+  t->is_note = qfs_is_note_of_reading(op->request) && !BROKEN(reading_makes_past);
   t->is_deciding = TRUE;
   qfs_files_decide(&t->txn);
   t->is_deciding = FALSE;

@@ -20,6 +20,7 @@ typedef struct {
   /* transaction.c */
   gboolean is_deciding; /* the rule runs */
   gboolean is_stopped;  /* a question of this run was not answered */
+  gboolean is_note;     /* it only notes that a value was read */
   GPtrArray *answers;   /* about directories, in the order of the questions; or NULL */
   guint n_asked;        /* of these, in this run */
   QfsKey *fetching;     /* the key that is being read */
@@ -32,6 +33,8 @@ typedef struct {
     guint unanswered; /* messages */
     gboolean is_refused;
   } chunks;
+
+  guint64 moment; /* the newest one when the records were sent; 0: none */
 
   /* moved_chunks.c: chunks of records up to this sequence number are synced, or being so. */
   guint64 synced;

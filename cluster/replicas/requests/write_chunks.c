@@ -22,7 +22,7 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     if (newest >= number) /* no store gives such numbers: somebody wrote to the nodes' files */
       qfs_plan_relayout(txn->plan, base);
     record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->chunks.next_object};
-    record->spans = qfs_spans_new(0, number);
+    record->spans = qfs_spans_new(number, number);
   } else {
     /* Between the base's newest rows and these there may be rows of an unfinished write. */
     g_autoptr(GBytes) merged =
@@ -51,9 +51,10 @@ void qfs_chunks_retire(QfsTransaction *t) {
   for (guint i = 0; i < planned->len; i++)
     if (g_array_index(planned, QfsPlanChunk, i).had_base)
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
+  /* Rows up to the newest moment may be those of a past version. */
+  const guint64 from = t->moment != 0 && !BROKEN(past_chunks_trimmed) ? t->moment + 1 : 0;
   if (newer->len > 0)
-    qfs_garbage_add(t->c, write->record->seq, QFS_DISCARD_OLDER, write->record->object,
-                    g_steal_pointer(&newer));
+    qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
 }
 
 void qfs_chunks_close(QfsTransaction *t) {

@@ -106,9 +106,9 @@ static void past_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *ba
 
 /* The caller resets the result. */
 static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) {
-  static const QfsTxnOps questions = {
-      past_get,       NULL,        past_directory, past_is_empty,
-      past_timestamp, past_number, past_wall_ns,   past_name_chunks};
+  static const QfsTxnOps questions = {past_get,       NULL,        past_directory, past_is_empty,
+                                      past_timestamp, past_number, past_wall_ns,   past_name_chunks,
+                                      FALSE};
   g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   Past past = {{.ops = &questions}, op->client->host->world, revision, result, records};
   QfsRequest request = *op->request;

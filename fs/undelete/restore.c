@@ -1,0 +1,232 @@
+/* restore.c - see restore.h.
+ *
+ * One thread walks the directories and makes them. A pool makes the other files. A new directory
+ * gets its attributes when its last entry is done, because making an entry changes its times.
+ */
+#include "fs/undelete/restore.h"
+#include "fs/undelete/make_like.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define THREADS 4
+#define WAITING_MAX 64
+#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+typedef struct {
+  const QfsRestore *what;
+  GThreadPool *pool;
+  GHashTable
+      *linked; /* st_ino -> the first path that a file with several names got; the walker's */
+  GMutex lock;
+  GCond has_room;
+  guint waiting;           /* lock: files that the pool has not finished */
+  QfsRestoreCounts counts; /* lock */
+} Run;
+
+/* Counted by g_atomic_rc_box: the walker has it, and each of its files in the pool. */
+typedef struct {
+  Run *run;
+  int from, to;
+  char *path;
+  gboolean is_new, inherits_nothing;
+  struct stat st;
+} Directory;
+
+typedef struct {
+  Directory *dir;
+  QfsLike like; /* owns the name */
+} Job;
+
+static char *path_in(const Directory *dir, const char *name) {
+  return dir->path[0] != '\0' ? g_strconcat(dir->path, "/", name, NULL) : g_strdup(name);
+}
+
+static void count(Run *run, const char *path, int error) {
+  const QfsRestore *what = run->what;
+  g_mutex_lock(&run->lock);
+  if (error == 0) {
+    run->counts.restored++;
+  } else if (error == EEXIST) {
+    run->counts.stayed++;
+    what->stays(path, what->data);
+  } else {
+    run->counts.failed++;
+    what->failed(path, error, what->data);
+  }
+  g_mutex_unlock(&run->lock);
+}
+
+/* ---- directories ---- */
+
+static void directory_end(gpointer data) {
+  Directory *dir = data;
+  if (dir->is_new)
+    count(dir->run, dir->path, qfs_make_attributes_like(dir->from, &dir->st, dir->to, FALSE));
+  close(dir->from);
+  close(dir->to);
+  g_free(dir->path);
+}
+
+static void directory_unref(Directory *dir) {
+  g_atomic_rc_box_release_full(dir, directory_end);
+}
+
+static gboolean inherits_nothing(int dir) {
+  struct stat st;
+  return fstat(dir, &st) == 0 && (st.st_mode & S_ISGID) == 0 &&
+         fgetxattr(dir, "system.posix_acl_default", NULL, 0) < 0;
+}
+
+/* Takes the descriptors and the path over. */
+static Directory *directory_new(Run *run, int from, int to, char *path, gboolean is_new) {
+  Directory *dir = g_atomic_rc_box_new(Directory);
+  *dir = (Directory){.run = run, .from = from, .to = to, .path = path, .is_new = is_new};
+  dir->inherits_nothing = inherits_nothing(to);
+  return dir;
+}
+
+/* Makes it if it is missing. NULL: that is counted. */
+static Directory *enter(Directory *parent, const char *name, const struct stat *st) {
+  g_autofree char *path = path_in(parent, name);
+  const int from = openat(parent->from, name, OPEN_DIRECTORY);
+  const gboolean is_new = from >= 0 && mkdirat(parent->to, name, 0700) == 0;
+  const int to = is_new || errno == EEXIST ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
+  if (to < 0) {
+    count(parent->run, path, errno == ENOTDIR || errno == ELOOP ? EEXIST : errno);
+    if (from >= 0)
+      close(from);
+    return NULL;
+  }
+  Directory *dir = directory_new(parent->run, from, to, g_steal_pointer(&path), is_new);
+  dir->st = *st;
+  return dir;
+}
+
+/* ---- other files ---- */
+
+static void do_job(gpointer data, gpointer user_data) {
+  Job *job = data;
+  Run *run = user_data;
+  g_autofree char *path = path_in(job->dir, job->like.name);
+  count(run, path, qfs_make_like(&job->like));
+  directory_unref(job->dir);
+  g_free((char *)job->like.name);
+  g_free(job);
+  g_mutex_lock(&run->lock);
+  if (--run->waiting == WAITING_MAX / 2)
+    g_cond_signal(&run->has_room);
+  g_mutex_unlock(&run->lock);
+}
+
+static void make_later(Directory *dir, const QfsLike *like) {
+  Run *run = dir->run;
+  g_mutex_lock(&run->lock);
+  while (run->waiting >= WAITING_MAX)
+    g_cond_wait(&run->has_room, &run->lock);
+  run->waiting++;
+  g_mutex_unlock(&run->lock);
+  Job *job = g_new(Job, 1);
+  *job = (Job){g_atomic_rc_box_acquire(dir), *like};
+  job->like.name = g_strdup(like->name);
+  g_thread_pool_push(run->pool, job, NULL);
+}
+
+/* Somebody may have put a symbolic link on the way to the first name meanwhile. */
+static int link_to(const Run *run, const char *first, const QfsLike *like) {
+  g_autofree char *dir_path = g_path_get_dirname(first), *name = g_path_get_basename(first);
+  struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
+  const int dir = (int)syscall(SYS_openat2, run->what->to, dir_path, &how, sizeof how);
+  const int error = dir < 0 || linkat(dir, name, like->to, like->name, 0) != 0 ? errno : 0;
+  if (dir >= 0)
+    close(dir);
+  return error;
+}
+
+static void make_linked(Directory *dir, const QfsLike *like) {
+  Run *run = dir->run;
+  const guint64 ino = like->st.st_ino;
+  const char *first = g_hash_table_lookup(run->linked, &ino);
+  g_autofree char *path = path_in(dir, like->name);
+  const int error = first != NULL ? link_to(run, first, like) : qfs_make_like(like);
+  count(run, path, error);
+  if (first == NULL && error == 0)
+    g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), g_steal_pointer(&path));
+}
+
+/* ---- the walk ---- */
+
+static void restore_all(Directory *dir);
+
+/* `rest`: the way on from the name, or NULL. */
+static void restore_name(Directory *dir, const char *name, char **rest) {
+  QfsLike like = {
+      .from = dir->from, .to = dir->to, .name = name, .inherits_nothing = dir->inherits_nothing};
+  if (fstatat(dir->from, name, &like.st, AT_SYMLINK_NOFOLLOW) != 0) {
+    const int error = errno;
+    g_autofree char *path = path_in(dir, name);
+    count(dir->run, path, error);
+  } else if (S_ISDIR(like.st.st_mode)) {
+    Directory *below = enter(dir, name, &like.st);
+    if (below != NULL && rest != NULL && rest[0] != NULL)
+      restore_name(below, rest[0], rest + 1);
+    else if (below != NULL)
+      restore_all(below);
+    g_clear_pointer(&below, directory_unref);
+  } else if (like.st.st_nlink > 1) {
+    make_linked(dir, &like);
+  } else {
+    make_later(dir, &like);
+  }
+}
+
+static void restore_all(Directory *dir) {
+  const int fd = openat(dir->from, ".", OPEN_DIRECTORY);
+  DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
+  const struct dirent *entry;
+  while (entries != NULL && (errno = 0, entry = readdir(entries)) != NULL)
+    if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+      restore_name(dir, entry->d_name, NULL);
+  if (errno != 0)
+    count(dir->run, dir->path, errno);
+  if (entries != NULL)
+    closedir(entries);
+}
+
+/* Each level of a tree keeps three descriptors. */
+static void allow_all_descriptors(void) {
+  struct rlimit limit;
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
+    return;
+  limit.rlim_cur = limit.rlim_max;
+  setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+QfsRestoreCounts qfs_restore(const QfsRestore *what) {
+  Run run = {.what = what,
+             .linked = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free)};
+  umask(0);
+  allow_all_descriptors();
+  g_mutex_init(&run.lock);
+  g_cond_init(&run.has_room);
+  run.pool = g_thread_pool_new(do_job, &run, THREADS, FALSE, NULL);
+  Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""), FALSE);
+  g_auto(GStrv) way = g_strsplit(what->path, "/", -1);
+  if (way[0] != NULL)
+    restore_name(top, way[0], way + 1);
+  else
+    restore_all(top);
+  directory_unref(top);
+  g_thread_pool_free(run.pool, FALSE, TRUE);
+  g_hash_table_unref(run.linked);
+  g_cond_clear(&run.has_room);
+  g_mutex_clear(&run.lock);
+  return run.counts;
+}

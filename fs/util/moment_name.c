@@ -1,0 +1,40 @@
+/* moment_name.c - see moment_name.h. */
+#include "fs/util/moment_name.h"
+
+#include <string.h>
+
+#define DIGITS_MAX 9
+
+char *qfs_moment_time_text(gint64 time_s) {
+  g_autoptr(GDateTime) time = g_date_time_new_from_unix_utc(time_s);
+  return time != NULL ? g_date_time_format(time, "%Y-%m-%dT%H:%M:%SZ")
+                      : g_strdup_printf("%" G_GINT64_FORMAT, time_s);
+}
+
+static gboolean parse_ago(const char *text, gint64 *out_s) {
+  static const char units[] = "smhd";
+  static const gint64 seconds[] = {1, 60, 3600, 24 * 3600};
+  *out_s = 0;
+  do {
+    const gsize digits = strspn(text, "0123456789");
+    const char *unit = text[digits] != '\0' ? strchr(units, text[digits]) : NULL;
+    if (digits == 0 || digits > DIGITS_MAX || unit == NULL)
+      return FALSE;
+    *out_s += g_ascii_strtoll(text, NULL, 10) * seconds[unit - units];
+    text += digits + 1;
+  } while (*text != '\0');
+  return TRUE;
+}
+
+gboolean qfs_moment_time_parse(const char *text, gint64 now_s, gint64 *out_s) {
+  gint64 ago_s;
+  if (text[0] == '-' && parse_ago(text + 1, &ago_s)) {
+    *out_s = now_s - ago_s;
+    return TRUE;
+  }
+  g_autoptr(GTimeZone) local = g_time_zone_new_local();
+  g_autoptr(GDateTime) time = g_date_time_new_from_iso8601(text, local);
+  if (time != NULL)
+    *out_s = g_date_time_to_unix(time);
+  return time != NULL;
+}
