@@ -18,6 +18,8 @@
 G_BEGIN_DECLS
 
 #define QFS_PAST_PREFIX "/past/"
+/* A key behind all past ones, and before all others, in qfs_key_order. */
+#define QFS_AFTER_ALL_PAST "/past0/x"
 /* The records of the moments themselves. */
 #define QFS_MOMENTS_DIR "/past/moments"
 

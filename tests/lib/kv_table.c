@@ -10,6 +10,8 @@ struct KvTable {
   GHashTable *places;  /* number of a file -> the key that it had last */
   GHashTable *objects; /* QfsObjectId.unique -> Object */
   guint64 last_number, last_write;
+  GArray *moments;    /* QfsMoment; only snapshots */
+  GHashTable *copies; /* position -> KvTable: the whole table as it was */
 };
 
 /* ---- chunks ---- */
@@ -118,6 +120,8 @@ KvTable *kv_table_new(void) {
   table->records = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)qfs_record_unref);
   table->places = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
   table->objects = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, object_free);
+  table->moments = qfs_moments_new();
+  table->copies = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)kv_table_free);
   table->last_number = QFS_ROOT_NUMBER;
   return table;
 }
@@ -126,6 +130,8 @@ void kv_table_free(KvTable *table) {
   g_tree_unref(table->records);
   g_hash_table_unref(table->places);
   g_hash_table_unref(table->objects);
+  g_array_unref(table->moments);
+  g_hash_table_unref(table->copies);
   g_free(table);
 }
 
@@ -312,6 +318,7 @@ KvCall *kv_call_new(KvTable *table, KvHost *host, QfsRequest *request) {
       .number = ask_number,
       .wall_ns = ask_wall_ns,
       .name_chunks = name_chunks,
+      .has_past = TRUE,
   };
   KvCall *call = g_new(KvCall, 1);
   *call = (KvCall){.txn.ops = &questions, .table = table, .host = host, .request = request};
@@ -368,8 +375,68 @@ static QfsStatus transact(KvTable *table, KvHost *host, QfsRequest *request) {
   return request->status;
 }
 
+/* ---- the past: a snapshot is a copy of everything ---- */
+
+static gboolean copy_record(gpointer key, gpointer record, gpointer copy) {
+  g_tree_insert(((KvTable *)copy)->records, key, qfs_record_ref(record));
+  return FALSE;
+}
+
+static void copy_chunk(gpointer index, gpointer chunk, gpointer object) {
+  QfsChunk *copy = qfs_chunk_copy(chunk);
+  g_hash_table_insert(((Object *)object)->chunks, &copy->index, copy);
+}
+
+static void copy_object(gpointer unique, gpointer object, gpointer copy) {
+  Object *twin = object_use(copy, (QfsObjectId){1, *(const guint64 *)unique});
+  twin->write = ((const Object *)object)->write;
+  g_hash_table_foreach(((const Object *)object)->chunks, copy_chunk, twin);
+}
+
+static QfsStatus make_snapshot(KvTable *table, QfsRequest *request) {
+  KvTable *copy = kv_table_new();
+  g_tree_foreach(table->records, copy_record, copy);
+  g_hash_table_foreach(table->objects, copy_object, copy);
+  request->moment = ++table->last_write;
+  g_hash_table_insert(table->copies, GSIZE_TO_POINTER(request->moment), copy);
+  const QfsMoment moment = {
+      .position = request->moment, .time_s = request->now_ns / 1000000000, .name = request->key};
+  qfs_moments_add(table->moments, &moment);
+  return QFS_OK;
+}
+
+static QfsStatus serve_moments(KvTable *table, QfsRequest *request) {
+  const QfsMoment *named = qfs_moments_named(table->moments, request->key);
+  switch ((QfsMomentAction)request->flags) {
+  case QFS_MOMENTS_LIST:
+    request->moments = qfs_moments_new();
+    for (guint i = 0; i < table->moments->len; i++)
+      qfs_moments_add(request->moments, &g_array_index(table->moments, QfsMoment, i));
+    break;
+  case QFS_MOMENTS_SNAPSHOT:
+    return named != NULL ? QFS_EXISTS : make_snapshot(table, request);
+  case QFS_MOMENTS_END_SNAPSHOT:
+    if (named == NULL)
+      return QFS_NOT_FOUND;
+    g_hash_table_remove(table->copies, GSIZE_TO_POINTER(named->position));
+    g_array_remove_index(table->moments, (guint)(named - (const QfsMoment *)table->moments->data));
+    break;
+  case QFS_MOMENTS_END_HISTORY:
+    break;
+  }
+  return QFS_OK;
+}
+
+/* ---- requests ---- */
+
 static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
+  if (request->moment != 0)
+    table = g_hash_table_lookup(table->copies, GSIZE_TO_POINTER(request->moment));
+  if (table == NULL)
+    return QFS_STALE;
   switch (request->type) {
+  case QFS_REQUEST_MOMENTS:
+    return serve_moments(table, request);
   case QFS_REQUEST_READ:
     return read_bytes(table, request);
   case QFS_REQUEST_SEEK:

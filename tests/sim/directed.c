@@ -24,6 +24,7 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   directed_slow_add();
   directed_rest_add();
   directed_room_add();
+  directed_past_add();
   directed_orphans_add();
   directed_listing_add();
   directed_storage_add();

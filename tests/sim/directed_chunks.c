@@ -182,6 +182,29 @@ static void test_renamed_before_power(void) {
   hand_free(hand);
 }
 
+static void test_linked_before_power(void) {
+  /* A file with two names is written anew, and gets a third. Of the nodes that have its chunks
+   * nothing is left that was not on stable storage, but the others have the intent. */
+  Hand *hand = hand_new(7, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(hand_put(hand, "first", "short"), ==, QFS_OK);
+  g_assert_cmpint(hand_link(hand, "first", "second"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(7));
+  const QfsNodeSet of_first = qfs_coordinator_holders(hand->coordinator, "first");
+  g_autofree char *file =
+      qfs_record_link_target(hand_row(hand, (guint)__builtin_ctzll(of_first) + 1, "first"));
+  QfsNodeSet others = qfs_set_all(7) & ~qfs_coordinator_holders(hand->coordinator, file);
+  g_autofree char *third = hand_key(hand, "third", others & (others - 1));
+  g_assert_cmpint(hand_put(hand, "first", value), ==, QFS_OK);
+  g_assert_cmpint(hand_link(hand, "first", third), ==, QFS_OK);
+  hand_lose_power(hand, others);
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, qfs_set_all(7));
+  g_autofree char *found = hand_get(hand, third);
+  g_assert_true(g_strcmp0(found, value) == 0);
+  hand_free(hand);
+}
+
 static gboolean has_row_at_3(Hand *hand, gconstpointer key) {
   return hand_row(hand, 3, key) != NULL;
 }
@@ -218,6 +241,7 @@ void directed_chunks_add(void) {
   g_test_add_func("/chunks/of-a-write-that-was-given-up", test_given_up);
   g_test_add_func("/chunks/of-a-value-deleted-before-they-found-room", test_deleted_while_full);
   g_test_add_func("/chunks/of-a-value-renamed-and-deleted-before-they-found-room", test_obsolete);
+  g_test_add_func("/chunks/linked-before-the-power-goes", test_linked_before_power);
   g_test_add_func("/chunks/renamed-before-the-power-goes", test_renamed_before_power);
   g_test_add_func("/chunks/note-of-reading-beside-a-write", test_note);
 }

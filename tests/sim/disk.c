@@ -249,6 +249,24 @@ QfsChunk *sim_disk_chunk(SimDisk *disk, QfsObjectId object, guint64 index, GByte
   return chunk;
 }
 
+GPtrArray *sim_disk_past(SimDisk *disk) {
+  g_autoptr(QfsReplica) reader = disk->mem != NULL ? mem_replica_open_reader(disk->mem) : NULL;
+  sim_vfs_set_quiet(TRUE);
+  QfsReplica *from = reader != NULL ? reader : sim_disk_peek(disk);
+  g_autoptr(GPtrArray) bad = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
+  g_autofree char *at = g_strdup(QFS_PAST_PREFIX);
+  GPtrArray *records = qfs_records_new();
+  for (gboolean more = from != NULL; more;) {
+    g_autoptr(GError) error = NULL;
+    g_autofree char *after = g_steal_pointer(&at);
+    if (!from->ops->record_walk(from, after, QFS_AFTER_ALL_PAST, FALSE, 1000, records, bad, &at,
+                                &more, &error))
+      sim_fail(disk->sim, "node %u: listing the past: %s", disk->node, error->message);
+  }
+  sim_vfs_set_quiet(FALSE);
+  return records;
+}
+
 GPtrArray *sim_disk_chunks(SimDisk *disk) {
   g_autoptr(QfsReplica) reader = disk->mem != NULL ? mem_replica_open_reader(disk->mem) : NULL;
   sim_vfs_set_quiet(TRUE);

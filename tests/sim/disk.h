@@ -101,6 +101,7 @@ void sim_disk_heal(SimDisk *disk); /* ends the faults asked for */
 
 /* What it holds now, as committed; NULL: no row, or (after damage) none that can be read. */
 QfsRecord *sim_disk_record(SimDisk *disk, const char *key);
+GPtrArray *sim_disk_past(SimDisk *disk); /* past versions and moments, without tails */
 /* What a power loss would certainly leave. */
 QfsRecord *sim_disk_durable_record(SimDisk *disk, const char *key);
 /* How many intents it holds. */

@@ -116,6 +116,11 @@ void sim_faults_heal_later(Sim *sim, guint node) {
 
 /* ---- is all well? ---- */
 
+/* Perhaps the coordinator has yet to hear of it. */
+static gboolean has_failed(const SimNode *node) {
+  return node->node == NULL || qfs_node_meta(node->node) == NULL;
+}
+
 static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
   /* A life that was not yet told what N and K are to be may be quiet with those that were in force
    * before. */
@@ -124,7 +129,8 @@ static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
     return FALSE;
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->config.nodes; i++)
-    if (qfs_set_has(nodes, i) && (!qfs_set_has(in_sync, i) || sim->disk[i].lost))
+    if (qfs_set_has(nodes, i) &&
+        (!qfs_set_has(in_sync, i) || sim->disk[i].lost || has_failed(&sim->node[i])))
       return FALSE;
   return TRUE;
 }

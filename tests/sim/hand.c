@@ -64,7 +64,7 @@ static gint64 env_now_us(QfsEnv *env) {
 }
 
 static gint64 env_wall_ms(QfsEnv *env) {
-  return WALL_START_MS + hand_of(env)->now_us / 1000;
+  return WALL_START_MS + hand_of(env)->now_us / 1000 + ((Hand *)env)->wall_offset_ms;
 }
 
 static guint64 env_random(QfsEnv *env) {

@@ -31,6 +31,7 @@ typedef struct {
   QfsEnv env; /* first */
   guint nodes, replicas;
   gint64 now_us, wake_us;
+  gint64 wall_offset_ms;
   guint64 random, next_id;
   GQueue events; /* by time */
   QfsCoordinatorConfig config;
@@ -152,4 +153,5 @@ void directed_one_node_add(void);
 void directed_slow_add(void);
 void directed_rest_add(void);
 void directed_room_add(void);
+void directed_past_add(void);
 void directed_orphans_add(void);

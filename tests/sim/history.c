@@ -257,7 +257,9 @@ static void forget_up_to(QfsRecord **record, const QfsRecord *tombstone) {
 }
 
 void sim_history_purged(Sim *sim, SimKey *key, const QfsRecord *tombstone) {
-  key->purged_us = sim->now_us;
+  /* The key may be written again as soon as one node has let go of the tombstone. */
+  if (tombstone->seq > key->purged_seq)
+    key->purged_us = sim->now_us;
   key->purged_seq = MAX(key->purged_seq, tombstone->seq);
   if (sim_record_order(tombstone, key->purged) > 0) {
     qfs_record_unref(key->purged);

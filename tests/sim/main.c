@@ -16,7 +16,7 @@ const char *qfs_broken_rule;
 
 static struct {
   gint64 seeds, start, seed;
-  gboolean unlimited, verbose, trace, until_failure, directed, list;
+  gboolean unlimited, past, verbose, trace, until_failure, directed, list;
   char *storage;
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* a seed that takes more seconds of the processor hangs */
@@ -41,6 +41,7 @@ static SimStorage storage_wanted(void) {
 
 static SimJobsConfig jobs_config(void) {
   return (SimJobsConfig){.options = {.unlimited = arguments.unlimited,
+                                     .past = arguments.past,
                                      .storage = storage_wanted(),
                                      .nodes = (guint)arguments.nodes,
                                      .replicas = (guint)arguments.replicas},
@@ -51,8 +52,8 @@ static SimJobsConfig jobs_config(void) {
 
 static const char *replay_options(void) {
   static char text[128];
-  g_snprintf(text, sizeof text, "%s%s%s", arguments.unlimited ? " --unlimited" : "",
-             arguments.storage != NULL ? " --storage " : "",
+  g_snprintf(text, sizeof text, "%s%s%s%s", arguments.unlimited ? " --unlimited" : "",
+             arguments.past ? " --past" : "", arguments.storage != NULL ? " --storage " : "",
              arguments.storage != NULL ? arguments.storage : "");
   if (arguments.nodes != 0)
     g_snprintf(text + strlen(text), sizeof text - strlen(text), " --nodes %d --replicas %d",
@@ -219,6 +220,8 @@ int main(int argc, char **argv) {
       {"start", 0, 0, G_OPTION_ARG_INT64, &arguments.start, "The first one (1)", "S"},
       {"seed", 0, 0, G_OPTION_ARG_INT64, &arguments.seed, "This seed alone", "S"},
       {"trace", 0, 0, G_OPTION_ARG_NONE, &arguments.trace, "With --seed: print every event", NULL},
+      {"past", 0, 0, G_OPTION_ARG_NONE, &arguments.past,
+       "The store keeps moments, and a client reads them", NULL},
       {"unlimited", 0, 0, G_OPTION_ARG_NONE, &arguments.unlimited,
        "Any number of nodes may fail at once", NULL},
       {"storage", 0, 0, G_OPTION_ARG_STRING, &arguments.storage,

@@ -6,7 +6,7 @@ sim = executable('sim',
   'fault_replica.c', 'sim_vfs.c', 'mem_disk.c', 'mem_replica.c', 'content.c', 'history.c', 'client.c', 'workload.c',
   'faults.c', 'faults_store.c', 'faults_node.c', 'faults_care.c', 'faults_rest.c', 'faults_silent.c', 'faults_busy.c', 'faults_hang.c', 'moments.c', 'walk.c', 'check.c',
   'check_changes.c', 'check_trust.c', 'check_chunks.c', 'check_content.c', 'check_list.c', 'check_final.c', 'linear.c',
-  'linked.c', 'linked_known.c', 'linked_rest.c', 'ask.c', 'hand.c', 'directed.c', 'directed_batches.c',
+  'past.c', 'directed_past.c', 'linked.c', 'linked_known.c', 'linked_rest.c', 'ask.c', 'hand.c', 'directed.c', 'directed_batches.c',
   'directed_starts.c', 'directed_damage.c', 'directed_forget.c', 'directed_passed.c', 'directed_rest.c', 'directed_room.c', 'directed_orphans.c',
   'directed_catchup.c', 'directed_chunks.c',
   'directed_listing.c', 'directed_slow.c', 'directed_one_node.c', 'directed_sizes.c', 'directed_directories.c',
@@ -18,6 +18,8 @@ sim = executable('sim',
 test('survivable faults', sim, args: ['--tap', 'survivable', '--seeds', '4000'],
   suite: 'sim', protocol: 'tap', timeout: 1800, is_parallel: false)
 test('unlimited faults', sim, args: ['--tap', 'unlimited', '--unlimited', '--seeds', '1000', '--start', '100001'],
+  suite: 'sim', protocol: 'tap', timeout: 900, is_parallel: false)
+test('the past', sim, args: ['--tap', 'past', '--past', '--seeds', '600', '--start', '200001'],
   suite: 'sim', protocol: 'tap', timeout: 900, is_parallel: false)
 test('mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
   env: {'SIM': sim.full_path()}, suite: 'sim', protocol: 'tap', timeout: 1800, is_parallel: false)

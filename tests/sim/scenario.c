@@ -10,6 +10,7 @@
 #include "cluster/replicas/protocol/placement.h"
 #include "faults.h"
 #include "linked.h"
+#include "past.h"
 #include "walk.h"
 #include "workload.h"
 
@@ -67,6 +68,7 @@ static void next_event(Sim *sim) {
     event.fn(sim, event.data);
   else if (event.drop != NULL)
     event.drop(event.data);
+  sim_past_after_event(sim);
 }
 
 gboolean sim_run_until(Sim *sim, SimCondition condition, gint64 timeout_us) {
@@ -159,6 +161,7 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
   sim->faults = sim_faults_new(sim);
   sim->walk = sim_walk_new(sim);
   sim->linked = sim_linked_new(sim);
+  sim->past = sim_past_new(sim);
   return sim;
 }
 
@@ -172,6 +175,7 @@ static void sim_free(Sim *sim) {
   sim_faults_free(sim->faults);
   sim_walk_free(sim->walk);
   sim_linked_free(sim->linked);
+  sim_past_free(sim->past);
   sim_clients_free(sim->clients);
   sim_history_free(sim->history);
   g_free(sim);
@@ -420,6 +424,7 @@ static void clients_and_faults(Sim *sim) {
   sim_clients_start(sim, operations);
   sim_walk_start(sim);
   sim_linked_start(sim);
+  sim_past_start(sim);
   sim_faults_start(sim, sim->fast ? sim_random_spread(&sim->random, 10 * SIM_MS, 120 * SIM_MS)
                                   : sim_random_spread(&sim->random, 10 * SIM_MS, 1 * SIM_SECOND));
   SIM_CHECK(sim, sim_run_until(sim, sim_clients_are_idle, 3600 * (gint64)SIM_SECOND),
@@ -427,6 +432,7 @@ static void clients_and_faults(Sim *sim) {
   SIM_TRACE(sim, "clients are done after %" G_GINT64_FORMAT " us", sim->now_us - begin_us);
   sim_walk_stop(sim);
   sim_linked_stop(sim);
+  sim_past_stop(sim);
   sim_faults_stop(sim);
 }
 
@@ -524,6 +530,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after faults");
   sim_walk_check(sim, "faults");
   sim_linked_check(sim, "faults");
+  sim_past_check(sim, "faults");
   plant_and_scrub(sim);
   if (sim_random_percent(&sim->random, 65))
     fail_at_once(sim);
@@ -535,6 +542,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after the restart");
   sim_walk_check(sim, "the restart");
   sim_linked_check(sim, "the restart");
+  sim_past_check(sim, "the restart");
   if (sim_random_percent(&sim->random, 50))
     fail_while_away(sim);
   guint end = sim_faults_survivable(sim) > 0 ? sim_random_below(&sim->random, 100) : 100;
@@ -547,6 +555,11 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after tombstones were collected");
   sim_walk_check(sim, "tombstones were collected");
   sim_linked_check(sim, "tombstones were collected");
+  sim_past_check(sim, "tombstones were collected");
+  if (sim->past != NULL) {
+    sim_past_end(sim);
+    collect_tombstones(sim);
+  }
   end_run(sim);
   sim_free(sim);
 }

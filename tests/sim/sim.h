@@ -40,6 +40,7 @@ typedef enum { SIM_STORAGE_AUTO, SIM_STORAGE_MEMORY, SIM_STORAGE_SQLITE } SimSto
 typedef struct {
   guint64 seed;
   gboolean unlimited; /* faults beyond what the store must survive */
+  gboolean past;      /* the store keeps moments: past.h */
   SimStorage storage;
   guint nodes, replicas; /* 0: drawn from the seed */
 } SimOptions;
@@ -91,6 +92,7 @@ typedef struct SimClients SimClients;
 typedef struct SimFaults SimFaults;
 typedef struct SimWalk SimWalk;
 typedef struct SimLinked SimLinked;
+typedef struct SimPast SimPast;
 
 /* The n-th event of these kinds from now on (moments.h). */
 typedef struct {
@@ -143,6 +145,7 @@ struct Sim {
   SimFaults *faults;
   SimWalk *walk;     /* NULL: none in this seed */
   SimLinked *linked; /* the same */
+  SimPast *past;     /* the same */
   SimAwaited awaited[SIM_MOMENTS_MAX];
 };
 

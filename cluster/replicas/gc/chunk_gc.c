@@ -163,13 +163,13 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     return;
   QfsObject *object = qfs_object_find(c, first->object);
   gboolean pinned = object != NULL && object->pins > 0;
-  guint n = to - from, named = 0;
+  guint n = to - from, named = 0; /* by living records, which own all that a reader may need */
   g_autofree gboolean *owned = g_new0(gboolean, n), *needed = g_new0(gboolean, n + 1);
   for (guint k = 0; k < r->records->len; k++) {
     const QfsRecord *record = r->records->pdata[k];
     if (!qfs_object_equal(record->object, first->object))
       continue;
-    named++;
+    named += !qfs_key_is_past(record->key) || BROKEN(past_record_unpins);
     needed[needed_row(r, record, from, to) - from] = TRUE;
     for (guint i = 0; i < n; i++)
       owned[i] = owned[i] ||

@@ -6,16 +6,18 @@
  * their chunks.
  *
  * Tombstones are ordinary writes, so a sweep goes on while nodes are away. A sweep costs as much as
- * there are past versions. So sweeps take a twentieth of the time, unless somebody waits for room.
+ * there are past versions. So a pause follows it that is twenty times as long, up to a minute, unless
+ * somebody waits for room.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 #define ROWS_LIMIT 256
 #define OBJECTS_LIMIT 256
-#define PAUSE_US G_USEC_PER_SEC /* between sweeps, at least */
+/* Between sweeps. */
+#define PAUSE_US G_USEC_PER_SEC
+#define PAUSE_MAX_US (60 * G_USEC_PER_SEC)
 #define PAUSE_FACTOR 20
-#define AFTER_ALL_PAST "/past0/x" /* in qfs_key_order */
 
 struct QfsSweep {
   guint64 id;
@@ -133,7 +135,7 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   QfsPeer *peer = &c->peer[__builtin_ctzll(sweep->nodes) + 1];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
   message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_PAST_PREFIX);
-  message->until = g_strdup(AFTER_ALL_PAST);
+  message->until = g_strdup(QFS_AFTER_ALL_PAST);
   message->limit = ROWS_LIMIT;
   sweep->is_asking = TRUE;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
@@ -191,7 +193,8 @@ static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
   }
   c->past.snapshots_room = sweep->snapshots_room;
   c->past.history_room = sweep->history_room;
-  c->past.sweep.at_us = now_us + MAX(PAUSE_US, (now_us - sweep->began_us) * PAUSE_FACTOR);
+  c->past.sweep.at_us =
+      now_us + CLAMP((now_us - sweep->began_us) * PAUSE_FACTOR, PAUSE_US, PAUSE_MAX_US);
   if (!sweep->is_outdated)
     c->past.sweep.has_garbage = c->past.sweep.is_urgent = FALSE;
   qfs_sweep_stop(c);

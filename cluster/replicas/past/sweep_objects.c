@@ -7,8 +7,8 @@
  * it owns a newer one of that index. Garbage goes as ever: after a round of settling, and when
  * nobody has it pinned (replication/chunked_values.c).
  *
- * Unlike gc/chunk_gc.c a run goes on while nodes are away and while its objects are written. It
- * leaves rows alone that no record owns, and proves nothing about them.
+ * Unlike gc/chunk_gc.c a run goes on while nodes are away and while its objects are written. So it
+ * leaves rows of a living value alone that no record owns: they may be those of a write under way.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/protocol/range_digest.h"
@@ -127,7 +127,9 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
                         GPtrArray *garbage) {
   const GPtrArray *records = g_hash_table_lookup(run->records, &rows[0]->object);
   g_autofree Need *needs = g_new0(Need, n);
+  gboolean may_be_written = FALSE;
   for (guint k = 0; k < records->len; k++) {
+    may_be_written |= !qfs_key_is_past(((const QfsRecord *)records->pdata[k])->key);
     gboolean is_newest = TRUE;
     for (guint i = n; i-- > 0;) {
       if (!qfs_record_owns(records->pdata[k], rows[i]->version))
@@ -139,7 +141,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     }
   }
   for (guint i = 0; i < n; i++) {
-    if (!needs[i].is_owned || needs[i].is_living)
+    if (needs[i].is_living || (!needs[i].is_owned && may_be_written))
       continue;
     if (needs[i].until == 0 || BROKEN(object_sweep_forgets_past))
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));

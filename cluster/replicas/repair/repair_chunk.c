@@ -195,6 +195,9 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   work->epoch = c->view.epoch;
   work->holders = qfs_readable(c, repair->chunk.object.placement);
   work->asked = work->holders | (repair->subjects & qfs_peers_alive(c));
+  /* Before a row is called lost: nodes that are catching up may have the only good copy. */
+  if (repair->needed != 0 && !BROKEN(lost_chunk_unsought))
+    work->asked |= qfs_peers_alive(c);
   work->left = qfs_set_size(work->asked);
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;

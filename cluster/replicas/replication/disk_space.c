@@ -61,8 +61,7 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
   qfs_op_unref(c, op);
 }
 
-gboolean qfs_space_may_come(QfsCoordinator *c, gint64 since_us) {
-  QFS_ANNOUNCE(space_lacks, c);
+gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
   const gboolean is_collecting = c->chunks.garbage.length > 0 || c->past.gave_way_us != 0;
   since_us = MAX(since_us, c->past.made_room_us);
   return is_collecting && !BROKEN(room_not_awaited) &&
@@ -79,7 +78,10 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
     return FALSE;
   }
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
-    op->space.is_last = !qfs_space_may_come(c, op->began_us);
+    if (op->space.again_us != 0) /* by fresh figures */
+      QFS_ANNOUNCE(space_lacks, c);
+    const gboolean may_give_way = op->space.again_us == 0 && qfs_past_newest(c) != 0;
+    op->space.is_last = !may_give_way && !qfs_space_may_come(c, op->began_us);
     op->space.again_us = now_us + LOOK_US;
     for (; nodes != 0; nodes &= nodes - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];

@@ -10,7 +10,7 @@ G_BEGIN_DECLS
 gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
 /* Can the others take the place of this node, whose disk is full, and the payload? */
 gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload);
-/* A write lacks space since then. TRUE: room is being made, and it should ask again. */
-gboolean qfs_space_may_come(QfsCoordinator *c, gint64 since_us);
+/* Room is being made, and who lacks space since then should ask again. */
+gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us);
 
 G_END_DECLS

@@ -141,8 +141,7 @@ static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedW
 
 /* Applied nowhere and refused for lack of space everywhere it could have gone. */
 static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  if (write->full_since_us == 0 || qfs_space_may_come(c, write->full_since_us) ||
-      write->on_refused == NULL)
+  if (write->on_refused == NULL || qfs_space_may_come(c, write->full_since_us))
     return FALSE;
   /* Chunks that cannot reach a write quorum are taken back: no record names them yet. */
   if (write->message->chunks != NULL && write->full != 0 && write->outstanding == 0 &&
@@ -310,7 +309,8 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
         write->full_since_us = c->env->now_us(c->env);
       c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
       qfs_wake_at(c, c->writes.full_retry_us);
-      if (!give_up_in_the_way(c, write, peer))
+      QFS_ANNOUNCE(space_lacks, c);
+      if (c->past.gave_way_us != 0 || !give_up_in_the_way(c, write, peer))
         write_check(c, write);
     }
     return;
@@ -380,7 +380,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
  * start, for which everybody waits, goes on without it at once. TRUE: one was given up. */
 static gboolean give_up_full(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
   const gboolean is_late =
-      write->quorum && now_us - write->full_since_us > (gint64)c->config.timeout_ms * 1000;
+      write->quorum && now_us - MAX(write->full_since_us, c->past.made_room_us) >
+                           (gint64)c->config.timeout_ms * 1000;
   if (!is_late && (c->recovery == NULL || BROKEN(full_node_holds_up_start)))
     return FALSE;
   for (QfsNodeSet full = write->full; full != 0; full &= full - 1) {

@@ -7,6 +7,9 @@
  * at a write quorum before anybody gets the record: it is synced before a record leaves, or before
  * pieces staged for a link are published where that leads (here). Later writes ask for it
  * (write_chunks.c, recovery.c).
+ *
+ * An intent goes to the holders of all its keys. So it takes each of its records away from home,
+ * also one that keeps its key.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
@@ -36,7 +39,7 @@ static gboolean leaves_home_unsynced(const QfsTransaction *t, const QfsRecord *b
       BROKEN(moved_chunks_not_synced))
     return FALSE;
   const QfsRecord *owner = qfs_txn_owner_of(&t->txn, base->object);
-  return owner != NULL && qfs_record_is_away(owner);
+  return owner != NULL && (qfs_record_is_away(owner) || !BROKEN(intent_before_chunks_synced));
 }
 
 gboolean qfs_chunks_may_move(QfsTransaction *t) {

@@ -1,0 +1,566 @@
+/* directed_past.c - moments (cluster/replicas/past): what they show, what they keep, and when they
+ * end. */
+#include "hand.h"
+#include "tests/lib/kv_table.h"
+
+#include <string.h>
+
+#define SIZE 200000
+#define ALL qfs_set_all(5)
+#define STEP_US (QFS_MOMENT_STEP_S * HAND_SECOND)
+
+/* ---- helpers ---- */
+
+static Hand *hand_with_past(guint history_s) {
+  Hand *hand = hand_new(5, 3);
+  hand_kill(hand);
+  hand->config.has_past = TRUE;
+  hand->config.history_s = history_s;
+  hand->config.moment_step_ms = QFS_MOMENT_STEP_S * 1000;
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, ALL);
+  return hand;
+}
+
+static gboolean is_answered(Hand *hand, gconstpointer request) {
+  return hand_is_answered(request);
+}
+
+static QfsRequest *ask(Hand *hand, QfsRequest *request) {
+  hand_submit(hand, request);
+  hand_run_until(hand, is_answered, request);
+  return request;
+}
+
+static QfsRequest *moments_request(QfsMomentAction action, const char *name) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, name, NULL, NULL);
+  request->flags = action;
+  return request;
+}
+
+static guint64 snapshot(Hand *hand, const char *name) {
+  QfsRequest *request = ask(hand, moments_request(QFS_MOMENTS_SNAPSHOT, name));
+  const guint64 position = request->moment;
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  qfs_request_free(request);
+  return position;
+}
+
+static void end_snapshot(Hand *hand, const char *name) {
+  g_assert_cmpint(hand_wait(hand, moments_request(QFS_MOMENTS_END_SNAPSHOT, name)), ==, QFS_OK);
+}
+
+static GArray *moments_of(Hand *hand) {
+  QfsRequest *request = ask(hand, moments_request(QFS_MOMENTS_LIST, NULL));
+  GArray *moments = g_steal_pointer(&request->moments);
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  qfs_request_free(request);
+  return moments;
+}
+
+static guint count_moments(Hand *hand) {
+  g_autoptr(GArray) moments = moments_of(hand);
+  return moments->len;
+}
+
+typedef QfsRequest *(*Serve)(gpointer engine, QfsRequest *request);
+
+/* "names:value", or the name of the status; newly allocated. */
+static char *describe_at(Serve serve, gpointer engine, guint64 moment, const char *key) {
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL),
+             *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
+  get->moment = read->moment = moment;
+  read->status = serve(engine, get)->status;
+  if (read->status == QFS_OK) {
+    read->record = qfs_record_ref(get->record);
+    read->length = get->record->attr.size;
+    serve(engine, read);
+  }
+  GString *text = g_string_new(read->status != QFS_OK ? qfs_status_name(read->status) : NULL);
+  if (read->status == QFS_OK) {
+    g_string_printf(text, "%u:", MAX(get->record->attr.nlink, 1));
+    g_string_append_len(text, g_bytes_get_data(read->data, NULL), (gssize)read->length);
+    for (gsize i = 0; i < text->len; i++)
+      text->str[i] = text->str[i] != '\0' ? text->str[i] : '0';
+  }
+  qfs_request_free(get);
+  qfs_request_free(read);
+  return g_string_free(text, FALSE);
+}
+
+static QfsRequest *serve_by_hand(gpointer hand, QfsRequest *request) {
+  return ask(hand, request);
+}
+
+static void assert_was(Hand *hand, guint64 moment, const char *key, const char *value) {
+  g_autofree char *found = describe_at(serve_by_hand, hand, moment, key),
+                  *expected = g_strconcat("1:", value, NULL);
+  g_assert_cmpuint(strlen(found), ==, strlen(expected));
+  g_assert_true(strcmp(found, expected) == 0);
+}
+
+static void assert_fails(Hand *hand, guint64 moment, const char *key, QfsStatus status) {
+  g_autofree char *found = describe_at(serve_by_hand, hand, moment, key);
+  g_assert_cmpstr(found, ==, qfs_status_name(status));
+}
+
+static QfsRequest *patch_request(const char *key, guint64 offset, const char *bytes) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
+  request->offset = offset;
+  request->data = g_bytes_new(bytes, strlen(bytes));
+  return request;
+}
+
+static void patch(Hand *hand, const char *key, guint64 offset, const char *bytes) {
+  g_assert_cmpint(hand_wait(hand, patch_request(key, offset, bytes)), ==, QFS_OK);
+}
+
+static void put(Hand *hand, const char *key, const char *value) {
+  g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
+}
+
+static guint count_chunks(Hand *hand) {
+  guint n = 0;
+  for (guint node = 1; node <= hand->nodes; node++)
+    n += qfs_set_has(hand->away, node) ? 0 : (guint)g_tree_nnodes(hand->node[node].disk->chunks);
+  return n;
+}
+
+static gboolean has_past_version(Hand *hand, guint node, const char *key, guint64 until) {
+  g_autofree char *past_key = qfs_past_key(key, until);
+  return qfs_record_exists(hand_row(hand, node, past_key));
+}
+
+/* ---- what a moment shows ---- */
+
+typedef struct {
+  KvTable *table;
+  KvHost host;
+} Model;
+
+static QfsRequest *serve_by_table(gpointer model, QfsRequest *request) {
+  kv_table_serve(((Model *)model)->table, &((Model *)model)->host, request);
+  return request;
+}
+
+static QfsRequest *random_change(guint32 seed, const char *const *keys, guint n_keys) {
+  g_autoptr(GRand) dice = g_rand_new_with_seed(seed);
+  const char *key = keys[g_rand_int_range(dice, 0, (gint)n_keys)],
+             *key2 = keys[g_rand_int_range(dice, 0, (gint)n_keys)];
+  g_autofree char *bytes = g_strnfill(
+      (gsize)g_rand_int_range(dice, 1, g_rand_boolean(dice) ? 50 : SIZE), 'a' + seed % 26);
+  switch (g_rand_int_range(dice, 0, 8)) {
+  case 0:
+    return hand_two_keys(QFS_REQUEST_RENAME, key, key2);
+  case 1:
+    return hand_two_keys(QFS_REQUEST_LINK, key, key2);
+  case 2:
+    return qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+  case 3:
+    return hand_append_request(key, bytes);
+  case 4:
+  case 5:
+    return patch_request(key, (guint64)g_rand_int_range(dice, 0, SIZE), bytes);
+  default:
+    return hand_put_request(key, bytes);
+  }
+}
+
+static void test_as_the_table(void) {
+  /* The table in memory copies everything for a snapshot. The replicas are to show the same, while
+   * snapshots end in any order. The names are those that keys of the past could confuse. */
+  static const char *const keys[] = {"a", "a\001", "a\001\001", "a\002", "ab", "b"};
+  Hand *hand = hand_with_past(0);
+  Model model = {.table = kv_table_new()};
+  guint64 at_hand[4] = {0}, at_table[4];
+  for (guint32 step = 1; step <= 600; step++) {
+    QfsRequest *expected = serve_by_table(&model, random_change(step, keys, G_N_ELEMENTS(keys)));
+    g_assert_cmpint(hand_wait(hand, random_change(step, keys, G_N_ELEMENTS(keys))), ==,
+                    expected->status);
+    qfs_request_free(expected);
+    if (step % 10 != 0)
+      continue;
+    const guint slot = g_str_hash(keys[step % 6]) * step / 7 % G_N_ELEMENTS(at_hand);
+    g_autofree char *name = g_strdup_printf("%u", slot);
+    if (at_hand[slot] != 0) {
+      end_snapshot(hand, name);
+      qfs_request_free(serve_by_table(&model, moments_request(QFS_MOMENTS_END_SNAPSHOT, name)));
+      hand_settle(hand, ALL);
+    }
+    for (guint i = 0; i < G_N_ELEMENTS(at_hand) * G_N_ELEMENTS(keys); i++) {
+      const guint other = i / G_N_ELEMENTS(keys);
+      const char *key = keys[i % G_N_ELEMENTS(keys)];
+      if (at_hand[other] == 0)
+        continue;
+      g_autofree char *found = describe_at(serve_by_hand, hand, at_hand[other], key),
+                      *right = describe_at(serve_by_table, &model, at_table[other], key);
+      g_assert_true(strcmp(found, right) == 0);
+    }
+    at_hand[slot] = snapshot(hand, name);
+    QfsRequest *made = serve_by_table(&model, moments_request(QFS_MOMENTS_SNAPSHOT, name));
+    at_table[slot] = made->moment;
+    qfs_request_free(made);
+  }
+  kv_table_free(model.table);
+  hand_free(hand);
+}
+
+static void test_reading_keeps_nothing(void) {
+  Hand *hand = hand_with_past(0);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
+  put(hand, key, "value");
+  const guint64 moment = snapshot(hand, "s");
+  QfsRequest *note = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
+  note->mask = QFS_ATTR_ATIME;
+  note->attr.atime_ns = G_MAXINT64;
+  g_assert_cmpint(hand_wait(hand, note), ==, QFS_OK);
+  hand_settle(hand, ALL);
+  g_assert_cmpint(hand_row(hand, 1, key)->attr.atime_ns, ==, G_MAXINT64);
+  g_assert_false(has_past_version(hand, 1, key, moment));
+  assert_was(hand, moment, key, "value");
+  hand_free(hand);
+}
+
+static void test_write_before_moments_are_known(void) {
+  Hand *hand = hand_with_past(0);
+  put(hand, "key", "old");
+  const guint64 moment = snapshot(hand, "s");
+  hand_settle(hand, ALL);
+  hand_kill(hand);
+  hand->read_us = HAND_SECOND / 4;
+  g_assert_true(hand_start(hand));
+  hand->read_us = 0;
+  put(hand, "key", "new");
+  hand_settle(hand, ALL);
+  assert_was(hand, moment, "key", "old");
+  hand_free(hand);
+}
+
+/* ---- losses of power ---- */
+
+static void test_past_comes_first(gconstpointer is_rename) {
+  /* Node 1 is slow to take the past version, and is all that survives. It must not have the new
+   * version, nor an intent for it, without the old one. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)),
+                  *to = hand_key(hand, "to", NODES(3, 4, 5));
+  put(hand, key, "old");
+  const guint64 moment = snapshot(hand, "s");
+  hand_settle(hand, ALL);
+  put(hand, "awake", "x");
+  QfsRequest *request =
+      is_rename ? hand_two_keys(QFS_REQUEST_RENAME, key, to) : hand_put_request(key, "new");
+  hand_lose(hand, 1, HAND_TYPE(APPLY));
+  hand_submit(hand, request);
+  hand_run(hand, 2000);
+  if (!is_rename) /* the next message gets through */
+    hand_lose(hand, 1, 0);
+  QfsRequest *second = hand_put_request(is_rename ? "other" : key, "newer");
+  hand_submit(hand, second);
+  hand_run(hand, 2000);
+  hand_lose_power(hand, is_rename ? NODES(4) : NODES(1));
+  hand_lose(hand, 1, 0);
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, ALL);
+  assert_was(hand, moment, key, "old");
+  hand_wait(hand, request);
+  hand_wait(hand, second);
+  hand_free(hand);
+}
+
+static void test_ended_for_good(void) {
+  Hand *hand = hand_with_past(0);
+  put(hand, "key", "old");
+  snapshot(hand, "s");
+  end_snapshot(hand, "s");
+  hand_lose_power(hand, 0);
+  g_assert_true(hand_start(hand));
+  g_assert_cmpuint(count_moments(hand), ==, 0);
+  hand_free(hand);
+}
+
+static void test_whole_or_not_there(void) {
+  /* Nothing settles while a snapshot is made, and one node keeps what it has. If the snapshot is
+   * there then, so is what was written before it. */
+  for (guint keeper = 1; keeper <= 5; keeper++) {
+    Hand *hand = hand_with_past(0);
+    const QfsNodeSet others = ALL & ~QFS_NODE_BIT(keeper);
+    g_autofree char *key = hand_key(hand, "key", others & (others - 1));
+    put(hand, key, "value");
+    for (guint node = 1; node <= 5; node++)
+      hand_lose(hand, node, HAND_TYPE(SYNC));
+    QfsRequest *request = moments_request(QFS_MOMENTS_SNAPSHOT, "s");
+    hand_submit(hand, request);
+    hand_run(hand, HAND_SECOND / 10);
+    hand_lose_power(hand, QFS_NODE_BIT(keeper));
+    for (guint node = 1; node <= 5; node++)
+      hand_lose(hand, node, 0);
+    g_assert_true(hand_start(hand));
+    g_assert_cmpint(hand_wait(hand, request), ==, QFS_UNKNOWN);
+    g_autoptr(GArray) moments = moments_of(hand);
+    if (moments->len > 0)
+      assert_was(hand, g_array_index(moments, QfsMoment, 0).position, key, "value");
+    hand_free(hand);
+  }
+}
+
+static void test_gap_of_past_version(void) {
+  /* A version is lost with the power, but its past copy and its chunks are not. The next write
+   * leaves a gap for those chunks, which must stay open although a record names them. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)), *value = g_strnfill(SIZE, 'v');
+  put(hand, key, value);
+  const guint64 moment = snapshot(hand, "s");
+  g_autoptr(QfsRecord) before = qfs_record_ref(hand_row(hand, 1, key));
+  patch(hand, key, 0, "lost");
+  hand_settle(hand, ALL);
+  hand_kill(hand);
+  g_autoptr(QfsRecord) copy = qfs_record_copy(hand_row(hand, 1, key));
+  g_free(copy->key);
+  copy->key = qfs_past_key(key, moment + 1);
+  copy->birth = moment; /* so that no sweep is quicker */
+  for (guint node = 1; node <= 3; node++) {
+    mem_disk_begin(hand->node[node].disk);
+    mem_disk_set_row(hand->node[node].disk, key, before);
+    mem_disk_set_row(hand->node[node].disk, copy->key, copy);
+    mem_disk_commit(hand->node[node].disk, TRUE);
+  }
+  g_assert_true(hand_start(hand));
+  patch(hand, key, SIZE - 1, "v");
+  for (guint i = 0; i < 2; i++) { /* a run proves something of earlier epochs only */
+    hand_run(hand, 5 * HAND_SECOND);
+    hand_kill(hand);
+    g_assert_true(hand_start(hand));
+    g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==, QFS_OK);
+    hand_run(hand, 5 * HAND_SECOND);
+    patch(hand, key, SIZE - 1, "v");
+  }
+  hand_assert_value(hand, key, value);
+  hand_free(hand);
+}
+
+/* ---- collecting ---- */
+
+static void test_collected_without_a_node(void) {
+  /* The chunks of values that were patched, replaced and deleted go with their last moment. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  hand_take_away(hand, 5);
+  put(hand, "patched", value);
+  hand_settle(hand, NODES(1, 2, 3, 4));
+  const guint of_one = count_chunks(hand);
+  put(hand, "replaced", value);
+  put(hand, "deleted", value);
+  const guint64 first = snapshot(hand, "first");
+  patch(hand, "patched", 0, "w");
+  patch(hand, "deleted", 0, "w");
+  put(hand, "replaced", "short");
+  snapshot(hand, "second");
+  for (guint i = 0; i < 10; i++)
+    patch(hand, "patched", 0, "x");
+  g_assert_cmpint(hand_remove(hand, "deleted"), ==, QFS_OK);
+  hand_settle(hand, NODES(1, 2, 3, 4));
+  g_assert_cmpuint(count_chunks(hand), ==, 3 * of_one + 3 * 3);
+  end_snapshot(hand, "second");
+  hand_settle(hand, NODES(1, 2, 3, 4));
+  hand_run(hand, HAND_SECOND);
+  g_assert_cmpuint(count_chunks(hand), ==, 3 * of_one + 3);
+  assert_was(hand, first, "patched", value);
+  assert_was(hand, first, "deleted", value);
+  assert_was(hand, first, "replaced", value);
+  end_snapshot(hand, "first");
+  hand_settle(hand, NODES(1, 2, 3, 4));
+  hand_run(hand, HAND_SECOND);
+  g_assert_cmpuint(count_chunks(hand), ==, of_one);
+  assert_fails(hand, first, "patched", QFS_STALE);
+  hand_free(hand);
+}
+
+static void test_renamed_while_swept(void) {
+  /* The holders of the new name are asked before the rename, and those of the old one after it. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  hand->replicas = 2;
+  qfs_coordinator_resize(hand->coordinator, 5, 2);
+  hand_run(hand, 10 * HAND_SECOND);
+  g_autofree char *from = hand_key(hand, "from", NODES(1, 2)),
+                  *to = hand_key(hand, "to", NODES(3, 4));
+  put(hand, from, value);
+  snapshot(hand, "s");
+  patch(hand, from, 0, "v");
+  hand_run(hand, 5 * HAND_SECOND);
+  for (guint node = 1; node <= 2; node++)
+    hand_lose(hand, node, HAND_TYPE(OBJECT_RECORDS));
+  end_snapshot(hand, "s");
+  hand_run(hand, HAND_SECOND / 20);
+  g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
+  for (guint node = 1; node <= 2; node++)
+    hand_lose(hand, node, 0);
+  hand_run(hand, 5 * HAND_SECOND);
+  hand_assert_value(hand, to, value);
+  hand_free(hand);
+}
+
+static void test_pinned_beside_the_past(void) {
+  /* A reader has a version that no record has any more, while an older one is in a snapshot. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)), *value = g_strnfill(SIZE, 'v');
+  put(hand, key, value);
+  snapshot(hand, "s");
+  patch(hand, key, 0, "w");
+  hand_settle(hand, ALL);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
+  read->record = qfs_record_ref(hand_row(hand, 1, key));
+  read->length = 1;
+  qfs_coordinator_pin(hand->coordinator, read->record->object);
+  g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
+  g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==, QFS_OK);
+  hand_run(hand, 5 * HAND_SECOND);
+  g_assert_cmpint(ask(hand, read)->status, ==, QFS_OK);
+  g_assert_cmpmem(g_bytes_get_data(read->data, NULL), 1, "w", 1);
+  qfs_request_free(read);
+  hand_free(hand);
+}
+
+/* ---- automatic moments ---- */
+
+static gboolean has_moment_with(Hand *hand, const char *key, const char *value) {
+  g_autoptr(GArray) moments = moments_of(hand);
+  g_autofree char *expected = g_strconcat("1:", value, NULL);
+  gboolean has = FALSE;
+  for (guint i = 0; i < moments->len && !has; i++) {
+    g_autofree char *found =
+        describe_at(serve_by_hand, hand, g_array_index(moments, QfsMoment, i).position, key);
+    has = strcmp(found, expected) == 0;
+  }
+  return has;
+}
+
+static void test_first_change_of_a_mount(void) {
+  Hand *hand = hand_with_past(3600);
+  put(hand, "key", "last");
+  hand_kill(hand);
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, ALL);
+  const guint before = count_moments(hand);
+  hand_run(hand, 3 * STEP_US);
+  g_assert_cmpuint(count_moments(hand), ==, before); /* nothing has changed */
+  g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
+  hand_settle(hand, ALL);
+  g_assert_true(has_moment_with(hand, "key", "last"));
+  hand_free(hand);
+}
+
+static void test_thinning(void) {
+  /* A change every few seconds for three hours, with a node away and a wall clock that jumps. */
+  Hand *hand = hand_with_past(QFS_HISTORY_S_DEFAULT);
+  hand_take_away(hand, 5);
+  for (guint i = 0; i < 3 * 3600 / 5; i++) {
+    put(hand, "key", "value");
+    hand_run(hand, 5 * HAND_SECOND + 1);
+    if (i % 100 == 99)
+      hand->wall_offset_ms += (i % 200 == 99 ? 1 : -2) * G_GINT64_CONSTANT(100) * 24 * 3600 * 1000;
+  }
+  g_autoptr(GArray) moments = moments_of(hand);
+  const gint64 now_s = g_array_index(moments, QfsMoment, moments->len - 1).uptime_s;
+  guint in_minutes = 0, in_hour = 0, older = 0;
+  for (guint i = 0; i < moments->len; i++) {
+    const gint64 age_s = now_s - g_array_index(moments, QfsMoment, i).uptime_s;
+    ++*(age_s <= 600 ? &in_minutes : age_s <= 3600 ? &in_hour : &older);
+  }
+  g_test_message("%u of ten minutes, %u of the hour, %u older", in_minutes, in_hour, older);
+  g_assert_true(in_minutes >= 59 && in_minutes <= 62);
+  g_assert_true(in_hour >= 49 && in_hour <= 52);
+  g_assert_true(older >= 1 && older <= 3);
+  hand_free(hand);
+}
+
+static void test_quiet_days(void) {
+  /* Nothing ends while nothing changes, and the first mistake after that can be undone. */
+  Hand *hand = hand_with_past(60);
+  put(hand, "key", "friday");
+  hand_run(hand, 1000 * HAND_SECOND);
+  g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
+  hand_run(hand, 2 * STEP_US);
+  g_assert_true(has_moment_with(hand, "key", "friday"));
+  for (guint i = 0; i < 15; i++) {
+    put(hand, "other", "x");
+    hand_run(hand, STEP_US + HAND_SECOND);
+  }
+  g_assert_false(has_moment_with(hand, "key", "friday"));
+  hand_free(hand);
+}
+
+static void test_giving_way(void) {
+  Hand *hand = hand_with_past(3600);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(hand, "kept", "in a snapshot");
+  const guint64 moment = snapshot(hand, "s");
+  put(hand, "deleted", value);
+  hand_run(hand, 2 * STEP_US);
+  g_assert_cmpint(hand_remove(hand, "deleted"), ==, QFS_OK);
+  hand_settle(hand, ALL);
+  for (guint node = 1; node <= 5; node++)
+    hand->node[node].disk->free_bytes = 4u << 20;
+  const guint before = count_moments(hand);
+  QfsRequest *request = hand_put_request("new", value);
+  hand_submit(hand, request);
+  while (count_chunks(hand) > 0 && !hand_is_answered(request))
+    hand_run(hand, 1000);
+  for (guint node = 1; node <= 5; node++) /* the disks of the model do not count by themselves */
+    hand->node[node].disk->free_bytes = 1u << 29;
+  g_assert_cmpint(hand_wait(hand, request), ==, QFS_OK);
+  g_assert_cmpuint(count_moments(hand), <, before);
+  g_assert_cmpuint(qfs_coordinator_in_sync(hand->coordinator), ==, ALL);
+  assert_was(hand, moment, "kept", "in a snapshot");
+  hand_free(hand);
+}
+
+/* ---- losses ---- */
+
+static void test_lost_is_an_error(void) {
+  Hand *hand = hand_with_past(0);
+  g_autofree char *lost = hand_key(hand, "lost", NODES(1, 2, 3)),
+                  *left = hand_key(hand, "left", NODES(3, 4, 5));
+  put(hand, lost, "old");
+  put(hand, left, "old");
+  const guint64 before = snapshot(hand, "before");
+  put(hand, lost, "new");
+  put(hand, left, "new");
+  hand_settle(hand, ALL);
+  hand->away = NODES(1, 2, 3);
+  for (guint node = 1; node <= 3; node++)
+    hand_crash(hand, node);
+  hand_run(hand, HAND_SECOND / 3);
+  hand_replace(hand, NODES(1, 2, 3));
+  hand_settle(hand, ALL);
+  const guint64 after = snapshot(hand, "after");
+  for (guint life = 0; life < 2; life++) {
+    assert_was(hand, before, left, "old");
+    assert_fails(hand, before, lost, QFS_IO);
+    assert_fails(hand, after, lost, QFS_NOT_FOUND);
+    hand_kill(hand);
+    g_assert_true(hand_start(hand));
+    hand_settle(hand, ALL);
+  }
+  hand_free(hand);
+}
+
+void directed_past_add(void) {
+  g_test_add_func("/past/as-the-table-in-memory", test_as_the_table);
+  g_test_add_func("/past/reading-keeps-nothing", test_reading_keeps_nothing);
+  g_test_add_func("/past/write-before-moments-are-known", test_write_before_moments_are_known);
+  g_test_add_data_func("/past/comes-before-a-put", NULL, test_past_comes_first);
+  g_test_add_data_func("/past/comes-with-an-intent", "rename", test_past_comes_first);
+  g_test_add_func("/past/ended-for-good", test_ended_for_good);
+  g_test_add_func("/past/whole-or-not-there", test_whole_or_not_there);
+  g_test_add_func("/past/gap-of-a-past-version", test_gap_of_past_version);
+  g_test_add_func("/past/collected-without-a-node", test_collected_without_a_node);
+  g_test_add_func("/past/renamed-while-swept", test_renamed_while_swept);
+  g_test_add_func("/past/pinned-beside-the-past", test_pinned_beside_the_past);
+  g_test_add_func("/past/first-change-of-a-mount", test_first_change_of_a_mount);
+  g_test_add_func("/past/thinning", test_thinning);
+  g_test_add_func("/past/quiet-days", test_quiet_days);
+  g_test_add_func("/past/giving-way", test_giving_way);
+  g_test_add_func("/past/lost-is-an-error", test_lost_is_an_error);
+}

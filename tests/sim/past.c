@@ -1,0 +1,455 @@
+/* past.c - see past.h. */
+#include "past.h"
+
+#include "ask.h"
+#include "check.h"
+#include "cluster/replicas/coordinator_private.h"
+#include "linked.h"
+
+#include <string.h>
+
+#define SNAPSHOTS_MAX 4
+
+typedef struct {
+  guint64 position;
+  gint64 taken_us;
+  guint n_ops;      /* that had begun by then */
+  SimFloor *floors; /* of every key, by then */
+  GHashTable
+      *seen;  /* key -> what it was; directory and '/' -> its names. Looked up, never walked */
+  char *name; /* it was acknowledged as this snapshot, and nobody has asked for its end */
+} Moment;
+
+struct SimPast {
+  gboolean is_running;
+  GPtrArray *moments; /* Moment, by position */
+  guint n_names;
+  /* The reading under way. */
+  Moment *moment;
+  GString *listed;
+  GByteArray *bytes;
+};
+
+static void moment_free(gpointer data) {
+  Moment *moment = data;
+  for (SimFloor *floor = moment->floors; floor->invoke_us != G_MININT64; floor++)
+    qfs_record_unref(floor->record);
+  g_free(moment->floors);
+  g_hash_table_unref(moment->seen);
+  g_free(moment->name);
+  g_free(moment);
+}
+
+SimPast *sim_past_new(Sim *sim) {
+  if (!sim->options.past)
+    return NULL;
+  SimPast *past = g_new0(SimPast, 1);
+  past->moments = g_ptr_array_new_with_free_func(moment_free);
+  past->listed = g_string_new(NULL);
+  past->bytes = g_byte_array_new();
+  sim->config.has_past = TRUE;
+  sim->config.history_s =
+      sim_random_percent(&sim->random, 15) ? 0 : 1 + sim_random_below(&sim->random, 30);
+  sim->config.moment_step_ms = (guint)sim_random_spread(&sim->random, 20, 2000);
+  return past;
+}
+
+void sim_past_free(SimPast *past) {
+  if (past == NULL)
+    return;
+  g_ptr_array_unref(past->moments);
+  g_string_free(past->listed, TRUE);
+  g_byte_array_unref(past->bytes);
+  g_free(past);
+}
+
+static Moment *find(const SimPast *past, guint64 position) {
+  for (guint i = past->moments->len; i-- > 0;)
+    if (((Moment *)past->moments->pdata[i])->position == position)
+      return past->moments->pdata[i];
+  return NULL;
+}
+
+static void note_moment(Sim *sim, guint64 position) {
+  const GPtrArray *keys = sim->history->keys;
+  Moment *moment = g_new(Moment, 1);
+  *moment = (Moment){.position = position,
+                     .taken_us = sim->now_us,
+                     .n_ops = sim->history->ops->len,
+                     .floors = g_new(SimFloor, keys->len + 1),
+                     .seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free)};
+  for (guint i = 0; i < keys->len; i++) {
+    const SimKey *key = keys->pdata[i];
+    const gboolean is_known = key->floor != NULL && !sim_is_purged(key, key->floor);
+    moment->floors[i] =
+        (SimFloor){is_known ? qfs_record_ref(key->floor) : NULL, key->floor_invoke_us};
+  }
+  moment->floors[keys->len].invoke_us = G_MININT64;
+  g_ptr_array_add(sim->past->moments, moment);
+  SIM_TRACE(sim, "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " is taken",
+            QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
+}
+
+/* Only the time of taking comes from inside the coordinator. */
+void sim_past_after_event(Sim *sim) {
+  if (sim->past == NULL || sim->coordinator == NULL)
+    return;
+  const GPtrArray *moments = sim->coordinator->past.moments;
+  for (guint i = moments->len; i-- > 0;) {
+    const QfsKeptMoment *kept = moments->pdata[i];
+    if (find(sim->past, kept->moment.position) != NULL)
+      return;
+    note_moment(sim, kept->moment.position);
+  }
+}
+
+/* ---- what may be seen ---- */
+
+#define MOMENT_FORMAT "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT
+#define MOMENT_ARGUMENTS(moment)                                                                   \
+  QFS_SEQ_EPOCH((moment)->position), QFS_SEQ_COUNTER((moment)->position)
+
+/* Takes `text` over. */
+static void check_as_before(Sim *sim, Moment *moment, const char *what, char *text) {
+  const char *before = g_hash_table_lookup(moment->seen, what);
+  SIM_CHECK(sim, before == NULL || strcmp(before, text) == 0,
+            "at " MOMENT_FORMAT " '%s' is %s, and was %s", MOMENT_ARGUMENTS(moment), what, text,
+            before);
+  g_hash_table_replace(moment->seen, g_strdup(what), text);
+}
+
+static char *describe(const QfsRecord *record) {
+  if (record == NULL)
+    return g_strdup("absent");
+  return g_strdup_printf("@%" G_GUINT64_FORMAT " of op %u, size %" G_GUINT64_FORMAT,
+                         record->timestamp, sim_op_of_ns(record->attr.ctime_ns), record->attr.size);
+}
+
+static gboolean may_be_absent(const Moment *moment, const SimKey *key) {
+  const SimFloor *floor = &moment->floors[key->index];
+  for (guint i = 0; i < key->ops->len; i++) {
+    const SimOp *op = key->ops->pdata[i];
+    if (op->id <= moment->n_ops && sim_op_removes(op, key) && sim_op_possible(op) &&
+        (key->class == SIM_KEY_STAMPED || op->end_us > floor->invoke_us))
+      return TRUE;
+  }
+  return !qfs_record_exists(floor->record);
+}
+
+/* `data` NULL: it was not read. */
+static void check_version(Sim *sim, Moment *moment, SimKey *key, QfsRecord *record, GBytes *data) {
+  const SimFloor *floor = &moment->floors[key->index];
+  check_as_before(sim, moment, key->name, describe(record));
+  if (record == NULL) {
+    SIM_CHECK(sim, may_be_absent(moment, key), MOMENT_FORMAT " lacks %s, known @%" G_GUINT64_FORMAT,
+              MOMENT_ARGUMENTS(moment), key->name, floor->record->timestamp);
+    return;
+  }
+  SimOp reading = {.kind = SIM_OP_GET,
+                   .key = key,
+                   .invoke_us = moment->taken_us,
+                   .end_us = sim->now_us,
+                   .outcome = SIM_ANSWERED,
+                   .floor = *floor,
+                   .record = record};
+  const SimOp *maker = sim_check_maker(sim, &reading, key, record);
+  SIM_CHECK(sim, maker->id <= moment->n_ops, MOMENT_FORMAT " shows %s by %s, which began after it",
+            MOMENT_ARGUMENTS(moment), key->name, sim_op_text(maker));
+  SIM_CHECK(sim, floor->record == NULL || record->timestamp >= floor->record->timestamp,
+            MOMENT_FORMAT " shows %s@%" G_GUINT64_FORMAT ", older than @%" G_GUINT64_FORMAT,
+            MOMENT_ARGUMENTS(moment), key->name, record->timestamp, floor->record->timestamp);
+  if (record->kind == QFS_KIND_VALUE && data != NULL)
+    sim_check_content(sim, &reading, record, data);
+}
+
+/* Does the reading go on? A moment may end, unless it is a snapshot. */
+static gboolean is_answered(Sim *sim, const Moment *moment, const QfsRequest *request) {
+  SIM_CHECK(sim, request->status != QFS_STALE || moment->name == NULL || sim->loss_accepted,
+            "snapshot %s, " MOMENT_FORMAT ", is gone", moment->name, MOMENT_ARGUMENTS(moment));
+  return !sim->loss_accepted && (request->status == QFS_OK || request->status == QFS_NOT_FOUND);
+}
+
+static void check_page(Sim *sim, Moment *moment, const QfsRequest *request, GString *listed) {
+  for (guint i = 0; i < request->entries->len; i++) {
+    QfsRecord *record = request->entries->pdata[i];
+    SimKey *key = sim_history_find_key(sim->history, record->key);
+    if (key != NULL)
+      check_version(sim, moment, key, record, NULL);
+    g_string_append_printf(listed, "<%s>%" G_GUINT64_FORMAT, record->key, record->timestamp);
+  }
+  if (request->more)
+    return;
+  for (guint i = 0; i < sim->history->keys->len; i++) {
+    SimKey *key = sim->history->keys->pdata[i];
+    g_autofree char *entry = g_strdup_printf("<%s>", key->name),
+                    *dir = qfs_dir_text(qfs_key_dir(key->name));
+    if (strcmp(dir, request->key) == 0 && strstr(listed->str, entry) == NULL)
+      check_version(sim, moment, key, NULL, NULL);
+  }
+  g_autofree char *what = g_strconcat(request->key, "/", NULL);
+  check_as_before(sim, moment, what,
+                  g_compute_checksum_for_string(G_CHECKSUM_MD5, listed->str, -1));
+}
+
+/* ---- requests ---- */
+
+static QfsRequest *request_at(const Moment *moment, QfsRequestType type, const char *key) {
+  QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
+  request->moment = moment->position;
+  return request;
+}
+
+static QfsRequest *read_request(const Moment *moment, QfsRecord *record, guint64 offset) {
+  QfsRequest *request = request_at(moment, QFS_REQUEST_READ, record->key);
+  request->record = qfs_record_ref(record);
+  request->offset = offset;
+  request->length = 2 * QFS_CHUNK_SIZE;
+  return request;
+}
+
+/* `before` NULL: the first page. */
+static QfsRequest *page_request(Sim *sim, const Moment *moment, const char *dir,
+                                const QfsRequest *before) {
+  QfsRequest *request = request_at(moment, QFS_REQUEST_LIST, dir);
+  request->limit = (guint)sim_random_spread(&sim->random, 1, 64);
+  if (before != NULL) {
+    gsize dir_len;
+    const char *name;
+    qfs_key_split(((QfsRecord *)before->entries->pdata[before->entries->len - 1])->key, &dir_len,
+                  &name);
+    request->after = g_strdup(name);
+  }
+  return request;
+}
+
+/* What follows the answer to a request at a moment; NULL: the reading is over. */
+static QfsRequest *read_on(Sim *sim, Moment *moment, const QfsRequest *request) {
+  SimPast *past = sim->past;
+  if (!is_answered(sim, moment, request))
+    return NULL;
+  if (request->type == QFS_REQUEST_LIST) {
+    if (request->after == NULL)
+      g_string_truncate(past->listed, 0);
+    check_page(sim, moment, request, past->listed);
+    return request->more ? page_request(sim, moment, request->key, request) : NULL;
+  }
+  QfsRecord *record = request->status == QFS_OK ? request->record : NULL;
+  if (request->type == QFS_REQUEST_GET)
+    g_byte_array_set_size(past->bytes, 0);
+  else
+    g_byte_array_append(past->bytes, g_bytes_get_data(request->data, NULL),
+                        (guint)g_bytes_get_size(request->data));
+  if (record != NULL && record->kind == QFS_KIND_VALUE && past->bytes->len < record->attr.size)
+    return read_request(moment, record, past->bytes->len);
+  g_autoptr(GBytes) data = g_bytes_new(past->bytes->data, past->bytes->len);
+  check_version(sim, moment, sim_history_find_key(sim->history, request->key), record, data);
+  return NULL;
+}
+
+static QfsRequest *moments_request(QfsMomentAction action, const char *name) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, name, NULL, NULL);
+  request->flags = action;
+  return request;
+}
+
+static void check_snapshots_are_there(Sim *sim, const GArray *moments) {
+  for (guint i = 0; i < sim->past->moments->len && !sim->loss_accepted; i++) {
+    const Moment *moment = sim->past->moments->pdata[i];
+    const QfsMoment *told = moment->name != NULL ? qfs_moments_named(moments, moment->name) : NULL;
+    SIM_CHECK(sim, moment->name == NULL || (told != NULL && told->position == moment->position),
+              "snapshot %s is not listed", moment->name);
+  }
+}
+
+static QfsRequest *end_request(Sim *sim, const QfsMoment *snapshot) {
+  g_clear_pointer(&find(sim->past, snapshot->position)->name, g_free);
+  return moments_request(QFS_MOMENTS_END_SNAPSHOT, snapshot->name);
+}
+
+static const char *directory_of(const SimKey *key, char **to_free) {
+  return *to_free = qfs_dir_text(qfs_key_dir(key->name));
+}
+
+/* What the client does, knowing the moments. */
+static QfsRequest *choose(Sim *sim, const GArray *moments) {
+  SimPast *past = sim->past;
+  const guint roll = sim_random_below(&sim->random, 100);
+  guint n_snapshots = 0;
+  for (guint i = 0; i < moments->len; i++)
+    n_snapshots += g_array_index(moments, QfsMoment, i).name != NULL;
+  if (moments->len == 0 || (roll < 12 && n_snapshots < SNAPSHOTS_MAX)) {
+    g_autofree char *name = g_strdup_printf("s%u", ++past->n_names);
+    return moments_request(QFS_MOMENTS_SNAPSHOT, name);
+  }
+  const QfsMoment *told =
+      &g_array_index(moments, QfsMoment, sim_random_below(&sim->random, moments->len));
+  if (roll < 24 && told->name != NULL)
+    return end_request(sim, told);
+  if (roll == 24)
+    return moments_request(QFS_MOMENTS_END_HISTORY, NULL);
+  const SimKey *key =
+      sim->history->keys->pdata[sim_random_below(&sim->random, sim->history->keys->len)];
+  g_autofree char *dir = NULL;
+  past->moment = find(past, told->position);
+  return roll < 40 ? page_request(sim, past->moment, directory_of(key, &dir), NULL)
+                   : request_at(past->moment, QFS_REQUEST_GET, key->name);
+}
+
+/* ---- the client ---- */
+
+static void on_turn(Sim *sim, gpointer data);
+static void on_answer(QfsRequest *request, gpointer data);
+
+static void submit(Sim *sim, QfsRequest *request) {
+  request->done = on_answer;
+  request->user_data = sim;
+  qfs_coordinator_submit(sim->coordinator, request);
+}
+
+static void think(Sim *sim) {
+  sim_after(sim, sim_random_spread(&sim->random, SIM_MS, sim->fast ? 20 * SIM_MS : 300 * SIM_MS),
+            on_turn, NULL);
+}
+
+static void on_answered(Sim *sim, gpointer data) {
+  QfsRequest *request = data, *next = NULL;
+  SimPast *past = sim->past;
+  SIM_TRACE(sim, "past: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
+            request->type, request->flags, request->key != NULL ? request->key : "",
+            QFS_SEQ_EPOCH(request->moment), QFS_SEQ_COUNTER(request->moment),
+            qfs_status_name(request->status));
+  if (request->type != QFS_REQUEST_MOMENTS) {
+    next = past->is_running ? read_on(sim, past->moment, request) : NULL;
+  } else if (request->status == QFS_OK && request->flags == QFS_MOMENTS_SNAPSHOT) {
+    find(past, request->moment)->name = past->is_running ? g_strdup(request->key) : NULL;
+  } else if (request->moments != NULL && past->is_running) {
+    check_snapshots_are_there(sim, request->moments);
+    next = choose(sim, request->moments);
+  }
+  qfs_request_free(request);
+  if (next != NULL && sim_daemon_is_up(sim)) {
+    submit(sim, next);
+    return;
+  }
+  qfs_request_free(next);
+  think(sim);
+}
+
+static void on_answer(QfsRequest *request, gpointer data) {
+  sim_after(data, 0, on_answered, request);
+}
+
+static void on_turn(Sim *sim, gpointer data) {
+  if (!sim->past->is_running)
+    return;
+  if (sim_daemon_is_up(sim))
+    submit(sim, moments_request(QFS_MOMENTS_LIST, NULL));
+  else
+    think(sim);
+}
+
+void sim_past_start(Sim *sim) {
+  if (sim->past == NULL)
+    return;
+  sim->past->is_running = TRUE;
+  think(sim);
+}
+
+void sim_past_stop(Sim *sim) {
+  if (sim->past != NULL)
+    sim->past->is_running = FALSE;
+}
+
+/* ---- at rest ---- */
+
+static GArray *ask_moments(Sim *sim, const char *when) {
+  QfsRequest *request = sim_ask(sim, moments_request(QFS_MOMENTS_LIST, NULL));
+  SIM_CHECK(sim, request->status == QFS_OK, "after %s moments can't be listed: %s", when,
+            qfs_status_name(request->status));
+  GArray *moments = g_steal_pointer(&request->moments);
+  qfs_request_free(request);
+  return moments;
+}
+
+static void check_readable(Sim *sim, const Moment *moment, const QfsRequest *request) {
+  SIM_CHECK(sim, is_answered(sim, moment, request) || request->status == QFS_STALE,
+            "at rest '%s' of " MOMENT_FORMAT " can't be read: %s", request->key,
+            MOMENT_ARGUMENTS(moment), qfs_status_name(request->status));
+}
+
+static void read_to_end(Sim *sim, Moment *moment, QfsRequest *request) {
+  while (request != NULL) {
+    check_readable(sim, moment, sim_ask(sim, request));
+    QfsRequest *next = read_on(sim, moment, request);
+    qfs_request_free(request);
+    request = next;
+  }
+}
+
+/* T9: a file and its names change in one transaction. */
+static void check_links(Sim *sim, const Moment *moment) {
+  g_autoptr(GPtrArray) keys = sim_linked_keys(sim), files = qfs_records_new();
+  for (guint i = 0; i < keys->len; i++) {
+    if (((const char *)keys->pdata[i])[0] == '/')
+      continue;
+    QfsRequest *request = sim_ask(sim, request_at(moment, QFS_REQUEST_GET, keys->pdata[i]));
+    const QfsStatus status = request->status;
+    check_readable(sim, moment, request);
+    if (status == QFS_OK)
+      g_ptr_array_add(files, qfs_record_ref(request->record));
+    qfs_request_free(request);
+    if (status == QFS_STALE)
+      return;
+  }
+  for (guint i = 0; i < files->len; i++) {
+    const QfsRecord *file = files->pdata[i];
+    guint names = 0;
+    for (guint k = 0; k < files->len; k++)
+      names += ((const QfsRecord *)files->pdata[k])->number == file->number;
+    SIM_CHECK(sim, names == MAX(file->attr.nlink, 1),
+              "at " MOMENT_FORMAT " %s has %u names, and counts %u", MOMENT_ARGUMENTS(moment),
+              file->key, names, file->attr.nlink);
+  }
+}
+
+void sim_past_check(Sim *sim, const char *when) {
+  if (sim->past == NULL)
+    return;
+  g_autoptr(GArray) moments = ask_moments(sim, when);
+  check_snapshots_are_there(sim, moments);
+  for (guint i = 0; i < moments->len; i++) {
+    const QfsMoment *told = &g_array_index(moments, QfsMoment, i);
+    Moment *moment = find(sim->past, told->position);
+    if (told->name == NULL && sim_random_below(&sim->random, moments->len) >= 3)
+      continue;
+    for (guint k = 0; k < sim->history->keys->len; k++)
+      read_to_end(
+          sim, moment,
+          request_at(moment, QFS_REQUEST_GET, ((SimKey *)sim->history->keys->pdata[k])->name));
+    read_to_end(sim, moment, page_request(sim, moment, "", NULL));
+    check_links(sim, moment);
+  }
+}
+
+void sim_past_end(Sim *sim) {
+  if (sim->past == NULL)
+    return;
+  g_autoptr(GArray) moments = ask_moments(sim, "all else");
+  for (guint i = 0; i < moments->len; i++)
+    if (g_array_index(moments, QfsMoment, i).name != NULL)
+      SIM_CHECK(sim,
+                sim_ask_status(sim, end_request(sim, &g_array_index(moments, QfsMoment, i))) ==
+                    QFS_OK,
+                "a snapshot can't be ended");
+  SIM_CHECK(sim, sim_ask_status(sim, moments_request(QFS_MOMENTS_END_HISTORY, NULL)) == QFS_OK,
+            "the history can't be ended");
+  sim_run_for(sim, 10 * SIM_SECOND);
+  for (guint i = 1; i <= sim->nodes_n; i++) {
+    g_autoptr(GPtrArray) records = sim_disk_past(&sim->disk[i]);
+    for (guint k = 0; k < records->len; k++) {
+      const QfsRecord *record = records->pdata[k];
+      SIM_CHECK(sim, !qfs_key_is_past(record->key) || !qfs_record_exists(record),
+                "node %u has %s, though no moment is left", i, record->key);
+    }
+  }
+}
