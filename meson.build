@@ -1,5 +1,5 @@
 project('quorumfs', 'c',
-  version: '0.4.0',
+  version: '0.5.0',
   license: 'MIT',
   meson_version: '>= 1.0.0',
   default_options: ['c_std=gnu11', 'warning_level=3', 'buildtype=release', 'b_ndebug=false'])
@@ -59,7 +59,7 @@ install_data('fs/NEWS', install_dir: get_option('datadir') / 'doc/quorumfs')
 # ninja -C build deb: a Debian package of all that.
 run_target('deb', depends: quorumfs_exe,
   command: [find_program('fs/deb.sh'), meson.project_build_root(), meson.project_source_root(), meson.project_version()])
-foreach page : ['files.md', 'many-machines.md', 'operating.md', 'scripts.md', 'security.md'] # without the comments that name tests
+foreach page : ['backup.md', 'files.md', 'many-machines.md', 'operating.md', 'scripts.md', 'security.md'] # without the comments that name tests
   configure_file(input: 'fs/doc' / page, output: page, capture: true,
     command: ['sed', '-zE', 's/\\n? *<!--([^-]|-[^-]|--[^>])*-->//g', '@INPUT@'],
     install: true, install_dir: get_option('datadir') / 'doc/quorumfs')

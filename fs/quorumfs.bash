@@ -1,7 +1,7 @@
 # bash completion for quorumfs                                             -*- shell-script -*-
 # Commands, options, mount options, node numbers and states; paths are completed as files.
 
-_quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= size= cached_names= log= metrics= ephemeral
+_quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= history= history_step= size= cached_names= log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= chunks= chunks_region= chunks_cacert=
   chunks_key_file= read_leases stale_reads= lease= garbage_delay= compact='
@@ -31,7 +31,9 @@ _quorumfs_options() {
   put | delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
   copy) echo '-q --quiet -j --json' ;;
   get) echo '-j --json' ;;
-  status | nodes | scrub | repair | gc | partition) echo '-j --json' ;;
+  undelete) echo '--at --into -j --json' ;;
+  gc) echo '--past -j --json' ;;
+  status | nodes | scrub | repair | partition) echo '-j --json' ;;
   with) echo '-o --options=' ;;
   watch) echo '-j --json -n --count=' ;;
   top) echo '-d --delay= -n --count=' ;;
@@ -64,7 +66,7 @@ _quorumfs() {
   local count first
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W 'mount umount put get delete status nodes top watch with gc scrub repair partition copy
+    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status nodes top watch with gc scrub repair partition copy
       --help --version' -- "$cur"))
     return
   fi
@@ -100,7 +102,7 @@ _quorumfs() {
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))
     ;;
-  put/0 | get/0 | delete/0 | watch/0)
+  put/0 | get/0 | delete/0 | undelete/0 | watch/0)
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -f -- "$cur"))

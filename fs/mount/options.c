@@ -156,8 +156,9 @@ static gboolean add_named(QfsOptions *options, const char *name, const char *val
 
 static gboolean add_flag(QfsOptions *options, const char *name, GError **error) {
   static const char *const need_value[] = {
-      "store",        "nodes",  "replicas", "timeout", "tombstone_grace", "scrub_period",
-      "cached_names", "engine", "fsname",   "log",     "metrics",         "size"};
+      "store",        "nodes",        "replicas", "timeout",     "tombstone_grace",
+      "scrub_period", "cached_names", "engine",   "fsname",      "log",
+      "metrics",      "size",         "history",  "history_step"};
   if (strcmp(name, "sync") == 0)
     options->engine.sync = TRUE;
   else if (strcmp(name, "async") == 0)
@@ -187,8 +188,8 @@ static gboolean is_known_otherwise(const char *item) {
 }
 
 static gboolean is_of_embedded(const char *name) {
-  static const char *const names[] = {"store", "nodes",     "replicas", "scrub_period",
-                                      "size",  "ephemeral", "faults"};
+  static const char *const names[] = {"store",     "nodes",  "replicas", "scrub_period", "size",
+                                      "ephemeral", "faults", "history",  "history_step"};
   return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
 }
 

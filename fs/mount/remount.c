@@ -55,7 +55,8 @@ char *qfs_remount_limits(const char *store) {
   g_auto(GStrv) items = read_items(store);
   GString *limits = g_string_new(NULL);
   for (char **item = items; *item != NULL; item++)
-    if (g_regex_match_simple("^(size|timeout|tombstone_grace)=\\w+$", *item, G_REGEX_RAW, 0))
+    if (g_regex_match_simple("^(size|history|timeout|tombstone_grace)=\\w+$", *item, G_REGEX_RAW,
+                             0))
       g_string_append_printf(limits, "%s%s", limits->len > 0 ? "," : "", *item);
   return g_string_free(limits, FALSE);
 }

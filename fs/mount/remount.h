@@ -22,7 +22,8 @@ void qfs_remount_forget(const char *mountpoint, int daemon);
 gboolean qfs_mount_is_etcd(const QfsMount *mount);
 /* The process that serves `mount`, or did so last; 0: not known. Asks no daemon. */
 int qfs_remount_daemon(const QfsMount *mount);
-/* For -o: what the last mount of `store` said of size=, timeout= and tombstone_grace=; newly
+/* For -o: what the last mount of `store` said of size=, history=, timeout= and
+ * tombstone_grace=; newly
  * allocated, perhaps empty. */
 char *qfs_remount_limits(const char *store);
 

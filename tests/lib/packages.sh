@@ -43,6 +43,7 @@ getfattr attr
 jq jq
 setfacl acl
 rsync rsync
+restic restic
 git git
 patch patch
 vim vim

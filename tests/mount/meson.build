@@ -78,6 +78,11 @@ mount_tests = {
   'completion': 300,
   'upgrade': 300,
   'reclaim': 300,
+  'past': 400,
+  'past_model': 600,
+  'past_room': 600,
+  'undelete': 600,
+  'backup': 300,
   'concurrency': 300,
   'tools': 300,
   'one_key': 300,
@@ -124,6 +129,8 @@ not_over_etcd = {
     'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim'],
+  'a store in etcd keeps no past; etcd_status tests that it says so': [
+    'past', 'past_model', 'past_room', 'undelete', 'backup'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
     'size'],

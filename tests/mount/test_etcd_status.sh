@@ -46,6 +46,11 @@ done
 fails_with 1 '"unsupported"' "scripts get a code for that" "$QUORUMFS" nodes --json "$a" 1 down
 fails_with 1 "not supported" "the files refuse it, too" bash -c "echo now >$a/.quorumfs/scrub"
 has "$(cat "$a/.quorumfs/last-error")" "does not apply" "and last-error says why"
+fails_with 1 "not supported" "no snapshot is made" mkdir "$a/.quorumfs/snapshots/monday"
+has "$(cat "$a/.quorumfs/last-error")" "keeps no past" "and last-error says why not"
+fails_with 2 "not supported" "no moment is listed" ls "$a/.quorumfs/at"
+fails_with 1 "keeps no past" "undelete says so in one line" "$QUORUMFS" undelete "$a/colour"
+fails_with 1 "keeps no past" "and gc --past" "$QUORUMFS" gc --past "$a"
 fails_with 2 "No such file" "no node has keys" ls "$a/.quorumfs/nodes/1/keys"
 fails_with 1 "not supported" "no replicas are named" getfattr -n user.quorumfs.replicas "$a/colour"
 

@@ -2,6 +2,7 @@
 # Goal: what was deleted is forgotten when nothing can bring it back, and only then.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
+store_options=store=$store,history=0 # rows are counted
 mount_store || exit 1
 
 rows() { # WHERE: in all replicas together

@@ -3,6 +3,7 @@
 # crash or while a node was away, give their space back.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
+store_options=store=$store,history=0 # rows are counted
 mount_store || exit 1
 
 chunks() { # in all replicas together

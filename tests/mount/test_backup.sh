@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Goal: each recipe of fs/doc/backup.md works as it stands there.
+. "$(dirname "$0")/../lib/documents.sh"
+page=fs/doc/backup.md
+ln -s "$QUORUMFS" /usr/local/bin/quorumfs
+quorumfs mount -q -c --remove ~/kv || exit 1
+for title in "Get one file back" "Get a tree back" "Back up from a snapshot"; do play_section $page "$title"; done
+is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" "tar and rsync have the files"
+
+export RESTIC_REPOSITORY=~/kv-restic RESTIC_PASSWORD=choose-a-better-one
+back_up() {
+  mkdir ~/kv/.quorumfs/snapshots/backup
+  (cd ~/kv/.quorumfs/snapshots/backup && restic backup --json . | jq -c 'select(.message_type == "summary") | [.files_new, .files_changed, .files_unmodified]')
+  rmdir ~/kv/.quorumfs/snapshots/backup
+}
+back_up >/dev/null
+cat ~/kv/colour >/dev/null
+echo more >>~/kv/project/b
+is "$(back_up)" "[0,1,2]" "a second restic backup reads only what changed"
+
+mkdir ~/kv/.quorumfs/snapshots/before-the-move
+play_section $page "Move a store"
+is "$(cat ~/kv/.quorumfs/snapshots/before-the-move/colour)" blue "the store has its past at the new place"
+rmdir ~/kv/.quorumfs/snapshots/before-the-move
+play_section $page "Remove a secret for good"
+passes "the files are there" test -s ~/kv/colour
+quorumfs umount -q ~/kv
+passes "and no byte of the secret" not grep -rq hunter2 ~/kv-clean
+finish

@@ -1,0 +1,125 @@
+#!/usr/bin/env bash
+# Goal: .quorumfs/at and .quorumfs/snapshots show the store as it was, read-only, to root and to who mounted it.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
+chmod 755 "$work"
+mount_store history_step=500,allow_other || exit 1
+export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
+count_moments() { ls "$at" | wc -l; }
+newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
+# All that a file has, but for its number and the time of its last reading.
+describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U %G %s %n %T@ %C@ %l\n' | sort && getfattr -R -h -d -m - . | sort); }
+
+# --- as it was ---
+mkdir -p "$mnt/dir/below"
+echo one >"$mnt/short"
+random_bytes 300000 >"$mnt/dir/long"
+ln "$mnt/dir/long" "$mnt/link"
+ln -s dir/long "$mnt/symlink"
+mkfifo "$mnt/fifo"
+truncate -s 10M "$mnt/sparse" && echo end >>"$mnt/sparse"
+echo same >"$mnt/unchanged"
+echo odd >"$mnt/dir/"$'\001\001odd\377\n'
+echo long >"$mnt/dir/$(printf '%0255d' 0)"
+setfattr -n user.taste -v sweet "$mnt/short" && setfacl -m u:nobody:r "$mnt/short" && chown 12:34 "$mnt/dir/long"
+echo full >"$mnt/emptied" && : >"$mnt/emptied" && : >"$mnt/dir/below/empty"
+passes "mkdir makes a snapshot" mkdir "$snapshots/first"
+before=$(describe "$mnt")
+cp -a "$mnt/dir/long" "$work/long"
+is "$(describe "$snapshots/first")" "$before" "it has names, links, times and attributes, also those of just before"
+tar --xattrs --acls -C "$snapshots/first" -cf "$work/first.tar" .
+echo two >"$mnt/short" && setfattr -n user.taste -v sour "$mnt/short"
+echo patch | dd of="$mnt/link" bs=1 seek=70000 conv=notrunc status=none
+mv "$mnt/dir" "$mnt/moved" && rm -r "$mnt/symlink" "$mnt/fifo" "$mnt/moved/below" "$mnt/moved/"*odd* "$mnt/moved/"000*
+echo new >"$mnt/new"
+mkdir "$snapshots/second"
+unmount_store
+mount_store history_step=500,allow_other || exit 1
+is "$(describe "$snapshots/first")" "$before" "and keeps them through changes and an unmount"
+passes "a long value has its old bytes" cmp "$snapshots/first/link" "$work/long"
+tar --xattrs --acls -C "$snapshots/first" -cf "$work/again.tar" .
+passes "tar of it twice is identical" cmp "$work/first.tar" "$work/again.tar"
+passes "holes stay holes" test "$(tar -S -C "$snapshots/first" -cf - sparse | wc -c)" -lt 100000
+is "$(cd "$snapshots" && diff -rq --no-dereference first second | xargs)" "Only in first: dir Only in first: fifo \
+Files first/link and second/link differ Only in second: moved Only in second: new Files first/short and second/short differ \
+Only in first: symlink" "diff -r of two moments finds each change"
+
+# --- numbers ---
+number() { stat -c %i "$1"; }
+is "$(number "$snapshots/first/unchanged")" "$(number "$snapshots/second/unchanged")" "an unchanged file keeps its number"
+is "$(stat -c %i "$mnt/short" "$snapshots"/*/short "$mnt/unchanged" "$snapshots/first/unchanged" | sort -u | wc -l)" 5 \
+  "versions differ from each other, and from living files"
+is "$(number "$snapshots/first/link")" "$(number "$snapshots/first/dir/long")" "names of one file share it"
+passes "cp from the past over the living file works" cp "$snapshots/first/short" "$mnt/short"
+is "$(cat "$mnt/short")" one "and brings the old value"
+passes "also where nothing has changed" cp "$snapshots/first/unchanged" "$mnt/unchanged"
+
+# --- read-only, and not for others ---
+for command in "echo x >short" "echo x >>short" "touch made" "rm short" "mkdir made" "rmdir dir/below" "mv short other" \
+  "chmod 0 short" "setfattr -n user.a -v b short" "ln short other" "ln -s short other" "truncate -s 0 short" \
+  "mv $mnt/new ." "mv ../first ../third" "mkdir ../../at/now" "touch ../file"; do
+  fails_with 1 "Read-only file system" "refused: ${command/$mnt/kv}" bash -c "cd $snapshots/first && $command"
+done
+fails_with 1 "cross-device" "a past file gets no living name" ln "$snapshots/first/short" "$mnt/other"
+fails_with 1 "File exists" "a snapshot's name is given once" mkdir "$snapshots/first"
+if [ -n "${IN_NAMESPACE-}" ]; then
+  as_nobody() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }
+  fails_with 1 "Permission denied" "another user may not enter" as_nobody cat "$snapshots/first/unchanged"
+  fails_with 2 "Permission denied" "nor list the moments" as_nobody ls "$at"
+  fails_with 1 "Permission denied" "nor end a snapshot" as_nobody rmdir "$snapshots/first"
+  is "$(as_nobody cat "$mnt/.quorumfs/status" "$mnt/.quorumfs/status.json" | grep -c first)" 0 "nor read its name"
+else
+  skip "another user may not enter" "needs root"
+fi
+
+# --- status ---
+tells_room() { "$QUORUMFS" status "$mnt" | grep -qE '^ +20[0-9-]+T[0-9:]+Z +[0-9.]+ KiB  first$'; }
+passes "status tells time and room of each snapshot" within 60 tells_room
+
+# --- automatic moments ---
+echo early >"$mnt/clock"
+passes "a change is followed by a moment" within 60 newest_has clock early
+sleep 1.1
+early=$(date -u +%FT%TZ) early_local=$(TZ=Etc/GMT-2 date +%FT%T+02:00)
+sleep 1.1
+echo late >"$mnt/clock"
+within 60 newest_has clock late
+is "$(cat "$at/$early/clock") $(cat "$at/$early_local/clock")" "early early" "a time leads to the moment at or before it"
+passes "at/-0s is a symbolic link" test -L "$at/-0s"
+for name in -1000d 1999-01-01T00:00:00Z yesterday -1 -h -1x; do
+  fails_with 1 "No such file" "at/$name is nothing" stat "$at/$name"
+done
+sleep 3 # times of directories follow within a second
+n=$(count_moments)
+cat "$mnt/clock" "$mnt/link" >/dev/null
+sleep 3
+is "$(count_moments)" "$n" "reading makes no moment"
+
+# --- the end ---
+exec 5<"$snapshots/first/sparse"
+dd iflag=nocache count=0 status=none <&5 # what the kernel has cached stays readable
+passes "rmdir ends a snapshot" rmdir "$snapshots/first"
+fails_with 1 "Stale file handle" "what was open in it is not read any more" head -c 10 <&5
+exec 5<&-
+is "$(ls "$snapshots")" second "and it is not listed"
+is "$("$QUORUMFS" gc --past "$mnt")" "all automatic moments have ended; 1 snapshot stays" "gc --past"
+is "$(count_moments) $(cat "$snapshots/second/short")" "0 two" "ends all automatic moments, and no snapshot"
+echo again >"$mnt/clock"
+within 60 newest_has clock again
+unmount_store
+mount_store history=0,history_step=100 || exit 1
+echo none >"$mnt/clock"
+sleep 2
+is "$(count_moments) $(ls "$snapshots")" "0 second" "history=0 ends them, too, and makes none"
+rmdir "$snapshots/second"
+no_past_row() { [ "$(sql 1 "select count(*) from record where dir like '/past/%' and kind <> 0")" = 0 ]; }
+passes "without moments no past version is left" within 60 no_past_row
+
+# --- more names than a page has ---
+mkdir "$mnt/many"
+(cd "$mnt/many" && seq 3000 | xargs touch)
+mkdir "$snapshots/many"
+(cd "$mnt/many" && seq 1 2 3000 | xargs rm && seq 3001 5000 | xargs touch && seq 1500 2 2500 | xargs touch)
+is "$(ls -l "$snapshots/many/many" | awk 'NR > 1 { print $NF }' | sort -n | md5sum)" "$(seq 3000 | md5sum)" "a long listing is whole"
+unmount_store
+finish

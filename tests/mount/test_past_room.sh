@@ -1,0 +1,73 @@
+#!/usr/bin/env bash
+# Goal: automatic moments give way before a write fails; snapshots stay, are named, and can be ended on a full disk.
+# OVERWRITE_SECONDS=300 runs it for minutes.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=10000
+disk=$work/disk
+mkdir "$disk"
+mount -t tmpfs -o size=120m none "$disk" 2>/dev/null || { skip "needs the right to mount a tmpfs"; finish; exit; }
+store=$disk/store
+mount_store history_step=200 || exit 1
+export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
+random_bytes 1000000 >"$work/value"
+available() { df -k --output=avail "$mnt" | tail -1; }
+fill() { # PREFIX: prints how many fitted
+  local i=0
+  while cp "$work/value" "$mnt/$1$i" 2>"$work/error"; do i=$((i + 1)); done
+  rm -f "$mnt/$1$i"
+  echo $i
+}
+
+# --- history gives way ---
+set_state 5 down
+overwrite() { # FLAGS OF DD
+  local until=$((SECONDS + ${OVERWRITE_SECONDS:-12}))
+  while [ $SECONDS -lt $until ]; do
+    dd if="$work/value" of="$mnt/hot" bs=1M status=none "$@" || return 1
+    sleep 0.05
+  done
+}
+overwrite
+is $? 0 "one key of 1 MB is overwritten on a small disk, with a node down: no ENOSPC"
+overwrite conv=notrunc
+is $? 0 "nor when it is written in place"
+has "$(cat "$work/log")" "automatic moments end" "moments had to end for that"
+passes "some are left" test "$(ls "$at" | wc -l)" -gt 0
+passes "and are whole" cmp "$at/-0s/hot" "$work/value"
+set_state 5 up
+within 60 is_up 5
+rm "$mnt/hot"
+"$QUORUMFS" gc --past "$mnt" >/dev/null && "$QUORUMFS" gc "$mnt" >/dev/null
+
+for i in 1 2 3 4 5 6 7 8; do cp "$work/value" "$mnt/deleted$i"; done
+within 60 cmp -s "$at/-0s/deleted8" "$work/value"
+before=$(available)
+export before
+rm "$mnt"/deleted*
+is_free() { [ "$(available)" -gt $((before + 7000)) ]; }
+passes "df counts the room of history as free" within 60 is_free
+passes "though it is kept" test "$(status_number history_bytes)" -gt 7000000
+with_history=$(fill first)
+is "$(status_number history_bytes)" 0 "no write fails while history keeps anything"
+rm "$mnt"/first*
+again=$(fill second)
+passes "and as much fits after deletes as before ($with_history, $again)" test "$again" -ge $((with_history - 2))
+rm "$mnt"/second*
+
+# --- snapshots do not ---
+for ((i = 0; i < with_history / 2; i++)); do cp "$work/value" "$mnt/kept$i"; done
+mkdir "$snapshots/large"
+rm "$mnt"/kept*
+beside=$(fill third)
+passes "a snapshot keeps its room ($beside)" test "$beside" -lt $((with_history * 3 / 4))
+is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "snapshots keep .*'large'" "$mnt/.quorumfs/last-error"; }
+passes "last-error names it" within 60 is_named
+has "$("$QUORUMFS" status "$mnt")" "snapshots keep what was deleted" "and so does status"
+passes "it is whole" cmp "$snapshots/large/kept0" "$work/value"
+cat /dev/zero >"$disk/other" 2>/dev/null
+passes "rmdir ends it on a disk that is full to the last byte" rmdir "$snapshots/large"
+fits() { cp "$work/value" "$mnt/fits" 2>/dev/null; }
+passes "which makes room" within 60 fits
+unmount_store
+umount "$disk"
+finish
