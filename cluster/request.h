@@ -184,6 +184,9 @@ typedef enum {
   QFS_MOMENTS_SNAPSHOT,
   QFS_MOMENTS_END_SNAPSHOT, /* of the name `key`: QFS_NOT_FOUND. Its room is freed afterwards */
   QFS_MOMENTS_END_HISTORY,  /* all automatic moments; ends at once, like GC */
+  /* From HOLD until its RELEASE, `moment` ends neither by age nor for room. QFS_STALE. */
+  QFS_MOMENTS_HOLD,
+  QFS_MOMENTS_RELEASE,
 } QfsMomentAction;
 
 enum {
@@ -266,7 +269,8 @@ struct QfsRequest {
   guint64 staged_digest; /* of its bytes: the same for the same value */
   gint64 now_ns;         /* wall time of the call: becomes mtime and ctime of what changes */
   /* GET by `key`, LIST, READ, SEEK: the position of the moment that is read; 0: the present.
-   * QFS_STALE: that moment has ended. QFS_IO also where a name may have been lost */
+   * QFS_STALE: that moment has ended. QFS_IO also where a name may have been lost. A GET is
+   * quicker if `record` is what an earlier answer showed of that key at that moment */
   guint64 moment;
   guint node;
   QfsNodeAction action;

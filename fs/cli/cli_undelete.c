@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -21,7 +22,8 @@ typedef struct {
   char *at, *into;
   gboolean json;
   char *root, *key;
-  char *target;   /* what the paths of the restore are relative to */
+  char *target; /* what the paths of the restore are relative to */
+  gboolean lacked_room;
   GString *stays; /* members of a JSON array */
 } Undelete;
 
@@ -158,6 +160,14 @@ static int list_moments(const Undelete *u, JsonArray *moments) {
   return CLI_USAGE;
 }
 
+/* Who asks for a file --into another place wants another version than the living one. */
+static gboolean is_as_now(const Undelete *u, const struct stat *then) {
+  g_autofree char *path = g_build_filename(u->root, u->key, NULL);
+  struct stat now;
+  return u->into != NULL && lstat(path, &now) == 0 && now.st_size == then->st_size &&
+         now.st_mtim.tv_sec == then->st_mtim.tv_sec && now.st_mtim.tv_nsec == then->st_mtim.tv_nsec;
+}
+
 /* Sets u->at to the newest moment that has the key, unless it is a tree there. */
 static int choose_moment(Undelete *u) {
   g_autoptr(JsonParser) parser = json_parser_new();
@@ -177,11 +187,22 @@ static int choose_moment(Undelete *u) {
       return fail(u, u->path, failure);
     if (S_ISDIR(st.st_mode))
       return list_moments(u, moments);
-    u->at = g_strdup(when_of(moments, i));
-    return CLI_OK;
+    const gboolean is_other = !is_as_now(u, &st);
+    if (is_other || u->at == NULL) {
+      g_free(u->at);
+      u->at = g_strdup(when_of(moments, i));
+    }
+    if (is_other)
+      break;
   }
-  cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: %s", u->path,
-           json_array_get_length(moments) > 0 ? "no moment has it" : "the store has no moment yet");
+  if (u->at != NULL)
+    return CLI_OK;
+  if (json_array_get_length(moments) > 0)
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: no moment has it; the oldest that is kept is of %s",
+             u->path, time_of(moments, 0));
+  else
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: the store keeps no moment%s", u->path,
+             json_object_get_int_member(status, "history_s") == 0 ? " (history=0)" : " at present");
   return CLI_FAILED;
 }
 
@@ -199,8 +220,9 @@ static void tell_stays(const char *path, gpointer data) {
 }
 
 static void tell_failed(const char *path, int error, gpointer data) {
-  const Undelete *u = data;
+  Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
+  u->lacked_room |= error == ENOSPC;
   fail(u, whole, error);
 }
 
@@ -227,18 +249,21 @@ static int restore(Undelete *u) {
   what.to = open(u->target, OPEN_DIRECTORY);
   if (what.to < 0)
     return fail(u, u->target, errno);
-  what.from = open_moment(u, u->at);
-  what.path = u->key;
-  if (u->into != NULL && u->key[0] != '\0') {
-    what.from = open_parent(what.from, u->key);
-    what.path = name_of(u->key);
-  }
+  const int moment = open_moment(u, u->at); /* while it is open, it does not give way */
+  const gboolean is_by_name = u->into != NULL && u->key[0] != '\0';
+  what.from = moment < 0 ? -1 : open_parent(dup(moment), is_by_name ? u->key : "");
+  what.path = is_by_name ? name_of(u->key) : u->key;
   int status = what.from < 0 ? fail(u, u->at, errno) : CLI_OK;
   if (status == CLI_OK) {
     const QfsRestoreCounts counts = qfs_restore(&what);
     status = print_counts(u, &counts);
     close(what.from);
   }
+  if (u->lacked_room && !u->json)
+    cli_error("undelete: the disk is full, and the next write may end automatic moments: bring the "
+              "rest to another disk now, with --into");
+  if (moment >= 0)
+    close(moment);
   close(what.to);
   return status;
 }
@@ -256,7 +281,10 @@ static int check_moment(const Undelete *u) {
     return CLI_USAGE;
   }
   if (fd < 0) {
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: no moment is as old as %s", u->at);
+    cli_fail(
+        CLI_CODE_NOT_FOUND,
+        "undelete: no moment is as old as %s; 'quorumfs status' tells since when there are some",
+        u->at);
     return CLI_FAILED;
   }
   close(fd);
@@ -291,7 +319,24 @@ static int check_access(const Undelete *u) {
   return error == 0 ? CLI_OK : error == EACCES ? CLI_FAILED : fail(u, path, error);
 }
 
+/* The working directory itself may be what was deleted; the shell still knows its path. */
+static char *from_former_directory(const char *path) {
+  g_autofree char *now = getcwd(NULL, 0);
+  const char *former = g_getenv("PWD");
+  return now == NULL && path[0] != '\0' && former != NULL && former[0] == '/'
+             ? g_canonicalize_filename(path, former)
+             : g_strdup(path);
+}
+
+static gboolean is_in_the_past(const char *directory) {
+  g_autofree char *path = realpath(directory, NULL);
+  return path != NULL && (strstr(path, "/.quorumfs/" QFS_SNAPSHOTS_NAME) != NULL ||
+                          strstr(path, "/.quorumfs/" QFS_AT_NAME) != NULL);
+}
+
 static int run(Undelete *u) {
+  if (u->into != NULL && is_in_the_past(u->into))
+    return fail(u, u->into, EROFS);
   if (u->at != NULL && !qfs_name_is_valid(u->at, NULL)) {
     cli_fail(CLI_CODE_USAGE, "undelete: --at takes a time or the name of a snapshot, and no path");
     return CLI_USAGE;
@@ -323,7 +368,8 @@ int cli_undelete(int argc, char **argv) {
           "it. A tree needs --at; without it the moments are listed, with the number of\n"
           "names below PATH.",
       .description =
-          "To get an overwritten file back, use --into, or cp from .quorumfs/at.\n"
+          "To get an overwritten file back, use --into: it takes the newest version that\n"
+          "differs from the present one. All versions: ls -l .quorumfs/at/*/PATH\n"
           "Exit status: 0 nothing is missing any more, 1 something is, 2 wrong usage or\n"
           "a tree without --at.",
       .min = 1,
@@ -333,6 +379,7 @@ int cli_undelete(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  u.path = arguments[0];
+  g_autofree char *path = from_former_directory(arguments[0]);
+  u.path = path;
   return run(&u);
 }

@@ -287,6 +287,8 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
     return finish_etcd(options, error);
   if (options->of_etcd != NULL)
     return qfs_option_fail(error, "option %s needs engine=etcd", options->of_etcd);
+  if (engine->history_s == 0 && qfs_options_has_fuse(options, "ro"))
+    engine->history_s = QFS_HISTORY_S_DEFAULT; /* it makes no moment, and is to end none */
   if (options->ephemeral) {
     if (options->engine.existing)
       return qfs_option_fail(error, "options ephemeral and existing exclude each other");

@@ -13,9 +13,12 @@ static gboolean is_top(fuse_ino_t ino) {
   return ino == PAST_AT || ino == PAST_SNAPSHOTS;
 }
 
-static void get(QfsCall *call, guint64 moment, const char *key, QfsCallDone done) {
+/* Takes `shown` over, which may be NULL. */
+static void get(QfsCall *call, guint64 moment, const char *key, QfsRecord *shown,
+                QfsCallDone done) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
   request->moment = moment;
+  request->record = shown;
   qfs_call_submit(call, request, done);
 }
 
@@ -38,7 +41,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   } else if (past_file_of(req, parent, &dir)) {
     g_autofree char *key = qfs_key_in(dir.record->number, name);
     qfs_record_unref(dir.record);
-    get(past_call_new(req, NULL), dir.moment, key, looked_up);
+    get(past_call_new(req, NULL), dir.moment, key, NULL, looked_up);
   }
 }
 
@@ -91,13 +94,9 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   }
   if (!past_file_of(req, ino, &file))
     return;
-  g_autoptr(QfsRecord) record = file.record;
   QfsCall *call = past_call_new(req, NULL);
   call->fi = *fi;
-  if (g_bytes_get_size(record->tail) > 0 || record->tail_offset == record->attr.size)
-    reply_open(call, file.moment, record);
-  else
-    get(call, file.moment, record->key, got_whole);
+  get(call, file.moment, file.record->key, file.record, got_whole);
 }
 
 static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {

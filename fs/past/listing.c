@@ -2,6 +2,8 @@
  *
  * An entry's offset is its ordinal, after "." and "..". An open directory keeps one page of entries.
  * Who goes back before that page is listed from the beginning again, which gives the same entries.
+ *
+ * A moment is held while its root is open, as an open file keeps its room.
  */
 #include "fs/past/past_private.h"
 
@@ -36,6 +38,46 @@ static Listing *listing_of(const struct fuse_file_info *fi) {
   return (Listing *)(gsize)fi->fh;
 }
 
+static gboolean is_root(const Listing *listing) {
+  return listing->dir.record != NULL && listing->dir.record->number == QFS_ROOT_NUMBER;
+}
+
+static QfsRequest *request_on_hold(const Listing *listing, QfsMomentAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, NULL, NULL, NULL);
+  request->flags = action;
+  request->moment = listing->dir.moment;
+  return request;
+}
+
+static void released(QfsRequest *request, gpointer fs) {
+  qfs_fs_request_end(fs, request);
+}
+
+static void close_listing(QfsFs *fs, Listing *listing) {
+  if (is_root(listing)) {
+    QfsRequest *request = request_on_hold(listing, QFS_MOMENTS_RELEASE);
+    request->done = released;
+    request->user_data = fs;
+    qfs_fs_submit(fs, request);
+  }
+  listing_unref(listing);
+}
+
+static void reply_open(QfsCall *call) {
+  if (!qfs_call_claim(call) || fuse_reply_open(call->req, &call->fi) != 0)
+    close_listing(call->fs, listing_of(&call->fi));
+  qfs_call_end(call);
+}
+
+static void held(QfsCall *call, QfsRequest *request) {
+  if (request->status == QFS_OK) {
+    reply_open(call);
+    return;
+  }
+  listing_unref(listing_of(&call->fi));
+  past_reply_failure(call, request);
+}
+
 static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   PastFile dir = {0};
   if (ino != PAST_AT && ino != PAST_SNAPSHOTS && !past_file_of(req, ino, &dir))
@@ -43,13 +85,17 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   Listing *listing = g_atomic_rc_box_new(Listing);
   *listing = (Listing){.ino = ino, .dir = dir};
   g_mutex_init(&listing->lock);
-  fi->fh = (gsize)listing;
-  if (fuse_reply_open(req, fi) != 0)
-    listing_unref(listing);
+  QfsCall *call = past_call_new(req, NULL);
+  call->fi = *fi;
+  call->fi.fh = (gsize)listing;
+  if (is_root(listing))
+    qfs_call_submit(call, request_on_hold(listing, QFS_MOMENTS_HOLD), held);
+  else
+    reply_open(call);
 }
 
 static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  listing_unref(listing_of(fi));
+  close_listing(fuse_req_userdata(req), listing_of(fi));
   fuse_reply_err(req, 0);
 }
 

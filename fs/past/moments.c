@@ -180,6 +180,10 @@ void past_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
     fuse_reply_err(req, parent != PAST_SNAPSHOTS ? EROFS : ENAMETOOLONG);
     return;
   }
+  if (!g_utf8_validate(name, -1, NULL)) { /* status.json is to name it */
+    fuse_reply_err(req, EILSEQ);
+    return;
+  }
   QfsCall *call = past_call_new(req, run_mkdir);
   Owed *owed = call->extra = g_new(Owed, 1);
   *owed = (Owed){call->fs, g_ptr_array_new()};

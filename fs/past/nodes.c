@@ -122,9 +122,9 @@ void past_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) 
 
 /* ---- the table ---- */
 
-/* The kernel may know a million nodes. Long tails are read again by each open. */
-static QfsRecord *without_long_tail(const QfsRecord *record) {
-  if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) <= 512)
+/* The kernel may know a million nodes. Each open reads the tail again. */
+static QfsRecord *without_tail(const QfsRecord *record) {
+  if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) == 0)
     return qfs_record_ref(record);
   QfsRecord *head = qfs_record_copy(record);
   qfs_set_bytes(&head->tail, qfs_bytes_none());
@@ -140,7 +140,7 @@ void past_enter(QfsFs *fs, guint64 moment, const QfsRecord *record, struct fuse_
   Node *node = g_hash_table_lookup(fs->past->by_ino, &out->ino);
   if (node == NULL) {
     node = g_new(Node, 1);
-    *node = (Node){.ino = out->ino, .file = {moment, without_long_tail(record)}};
+    *node = (Node){.ino = out->ino, .file = {moment, without_tail(record)}};
     g_hash_table_add(fs->past->by_ino, node);
   }
   node->nlookup++;

@@ -147,8 +147,11 @@ static int make_other(const QfsLike *like) {
                   *to = g_strdup_printf("/proc/self/fd/%d/%s", like->to, like->name);
   error = unless_not_permitted(
       error_of(fchownat(like->to, like->name, st->st_uid, st->st_gid, AT_SYMLINK_NOFOLLOW)));
+  lremovexattr(to, "system.posix_acl_access");
   if (error == 0)
     error = copy_xattrs(-1, -1, from, to);
+  if (error == 0 && !S_ISLNK(st->st_mode))
+    error = error_of(fchmodat(like->to, like->name, st->st_mode & 07777, AT_SYMLINK_NOFOLLOW));
   if (error == 0)
     error = error_of(utimensat(like->to, like->name, times, AT_SYMLINK_NOFOLLOW));
   if (error != 0)

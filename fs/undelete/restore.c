@@ -23,8 +23,7 @@
 typedef struct {
   const QfsRestore *what;
   GThreadPool *pool;
-  GHashTable
-      *linked; /* st_ino -> the first path that a file with several names got; the walker's */
+  GHashTable *linked; /* the walker's: st_ino -> the first path of a file with several names */
   GMutex lock;
   GCond has_room;
   guint waiting;           /* lock: files that the pool has not finished */
@@ -100,7 +99,10 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
   const gboolean is_new = from >= 0 && mkdirat(parent->to, name, 0700) == 0;
   const int to = is_new || errno == EEXIST ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
   if (to < 0) {
-    count(parent->run, path, errno == ENOTDIR || errno == ELOOP ? EEXIST : errno);
+    const int error = errno == ELOOP ? ENOTDIR : errno;
+    if (error == ENOTDIR) /* it stays, and so the names below it are still missing */
+      count(parent->run, path, EEXIST);
+    count(parent->run, path, error);
     if (from >= 0)
       close(from);
     return NULL;

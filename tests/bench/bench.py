@@ -115,7 +115,7 @@ def main():
         for name in bulk_wanted:
             try:
                 figures[name] = bulk.run(name, running, given.rounds, summary)
-            except (OSError, subprocess.CalledProcessError) as error:  # the other figures are worth having
+            except (OSError, subprocess.CalledProcessError, peers.Unavailable) as error:  # the other figures are worth having
                 problems.append(f"{name}: {error}")
         idle = idle_percent(running["quorumfs"].pid)
         data = {"date": time.strftime("%Y-%m-%d"), "cores": os.cpu_count(), "kernel": os.uname().release, "rounds": given.rounds,

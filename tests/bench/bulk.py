@@ -1,13 +1,16 @@
-"""bulk.py: what is measured by the time of a whole command: 1 GiB in one piece, and a listing of 100,000 files."""
+"""bulk.py: what is measured by the time of a whole command: 1 GiB in one piece; listing and overwriting 100,000 files."""
 import os
+import shutil
 import subprocess
+import tempfile
 import time
 
 import cases
 import peers
 
-IDS = ["write-1g", "read-1g", "ls"]
-TITLES = {"write-1g": "write 1 GiB and fsync, s", "read-1g": "read 1 GiB, cached, s", "ls": "ls -l of 100,000 files, s"}
+IDS = ["write-1g", "read-1g", "ls", "history"]
+TITLES = {"write-1g": "write 1 GiB and fsync, s", "read-1g": "read 1 GiB, cached, s", "ls": "ls -l of 100,000 files, s",
+          "history": "overwrite 100,000 after a moment, s"}
 MIB = 1024
 ENTRIES = 100_000
 
@@ -72,6 +75,33 @@ def list_rounds(running, rounds):
     return took
 
 
+def overwrite(beside, options):
+    """In a new store. With history, the mount takes a moment before its first change: so each key leaves a past version."""
+    work = tempfile.mkdtemp(dir=beside.dir)
+    try:
+        for _ in ("fill", "overwrite"):
+            store = peers.Quorumfs(tempfile.mkdtemp(dir=work), beside.build)
+            store.options = "store=" + os.path.join(work, "store") + options
+            try:
+                store.start()
+                before = time.monotonic()
+                fill(store.target, beside.build)
+                seconds = time.monotonic() - before
+            finally:
+                store.stop()
+        return seconds
+    finally:
+        shutil.rmtree(work)
+
+
+def history_rounds(running, rounds):
+    took = {"quorumfs": [], "history=0": []}
+    for _ in range(rounds):
+        took["quorumfs"].append(overwrite(running["quorumfs"], ""))
+        took["history=0"].append(overwrite(running["quorumfs"], ",history=0"))
+    return took
+
+
 def run(name, running, rounds, summary):
-    took = {"write-1g": write_rounds, "read-1g": read_rounds, "ls": list_rounds}[name](running, rounds)
+    took = {"write-1g": write_rounds, "read-1g": read_rounds, "ls": list_rounds, "history": history_rounds}[name](running, rounds)
     return {peer: summary([{"seconds": s} for s in values], "seconds") for peer, values in took.items() if values}

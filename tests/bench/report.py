@@ -5,7 +5,7 @@ import tempfile
 import bulk
 import cases
 
-ORDER = ["quorumfs"] + [name for name in cases.ALL if name != "quorumfs"] + ["ext4, 3 times"]
+ORDER = ["quorumfs"] + [name for name in cases.ALL if name != "quorumfs"] + ["ext4, 3 times", "history=0"]
 
 
 def number(value):

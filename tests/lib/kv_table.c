@@ -421,7 +421,9 @@ static QfsStatus serve_moments(KvTable *table, QfsRequest *request) {
     g_hash_table_remove(table->copies, GSIZE_TO_POINTER(named->position));
     g_array_remove_index(table->moments, (guint)(named - (const QfsMoment *)table->moments->data));
     break;
-  case QFS_MOMENTS_END_HISTORY:
+  case QFS_MOMENTS_END_HISTORY: /* it makes no automatic moments */
+  case QFS_MOMENTS_HOLD:
+  case QFS_MOMENTS_RELEASE:
     break;
   }
   return QFS_OK;

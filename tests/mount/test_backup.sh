@@ -7,6 +7,10 @@ quorumfs mount -q -c --remove ~/kv || exit 1
 for title in "Get one file back" "Get a tree back" "Back up from a snapshot"; do play_section $page "$title"; done
 is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" "tar and rsync have the files"
 
+eval "$(sed -n '/^from_snapshot() (/,/^)/p' $page)"
+passes "a backup that fails says so" not from_snapshot false
+is "$(ls ~/kv/.quorumfs/snapshots)" "" "and leaves no snapshot"
+
 export RESTIC_REPOSITORY=~/kv-restic RESTIC_PASSWORD=choose-a-better-one
 back_up() {
   mkdir ~/kv/.quorumfs/snapshots/backup
@@ -25,5 +29,5 @@ rmdir ~/kv/.quorumfs/snapshots/before-the-move
 play_section $page "Remove a secret for good"
 passes "the files are there" test -s ~/kv/colour
 quorumfs umount -q ~/kv
-passes "and no byte of the secret" not grep -rq hunter2 ~/kv-clean
+passes "and no byte of the secret" not grep -rqe hunter2 -e password ~/kv-clean
 finish

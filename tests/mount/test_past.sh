@@ -97,15 +97,20 @@ is "$(count_moments)" "$n" "reading makes no moment"
 
 # --- the end ---
 exec 5<"$snapshots/first/sparse"
+cat "$snapshots/first/short" >/dev/null && exec 6<"$snapshots/first"
 dd iflag=nocache count=0 status=none <&5 # what the kernel has cached stays readable
 passes "rmdir ends a snapshot" rmdir "$snapshots/first"
 fails_with 1 "Stale file handle" "what was open in it is not read any more" head -c 10 <&5
-exec 5<&-
+fails_with 1 "" "nor is a file opened anew that the kernel knows" cat /dev/fd/6/short
+exec 5<&- 6<&-
 is "$(ls "$snapshots")" second "and it is not listed"
 is "$("$QUORUMFS" gc --past "$mnt")" "all automatic moments have ended; 1 snapshot stays" "gc --past"
 is "$(count_moments) $(cat "$snapshots/second/short")" "0 two" "ends all automatic moments, and no snapshot"
 echo again >"$mnt/clock"
 within 60 newest_has clock again
+unmount_store
+mount_store ro,history=0 || exit 1
+passes "a mount that only reads ends no moment" test "$(count_moments)" -gt 0
 unmount_store
 mount_store history=0,history_step=100 || exit 1
 echo none >"$mnt/clock"

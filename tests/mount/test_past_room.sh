@@ -54,6 +54,23 @@ again=$(fill second)
 passes "and as much fits after deletes as before ($with_history, $again)" test "$again" -ge $((with_history - 2))
 rm "$mnt"/second*
 
+# --- but not to the undelete that reads them ---
+mkdir "$mnt/photos" "$work/elsewhere"
+photos=$((with_history * 2 / 3))
+for ((i = 1; i <= photos; i++)); do cp "$work/value" "$mnt/photos/$i"; done
+within 60 cmp -s "$at/-0s/photos/$photos" "$work/value"
+moment=$(ls "$at" | tail -1)
+exec 5<"$at/$moment"
+rm -r "$mnt/photos"
+has "$("$QUORUMFS" undelete "$mnt/photos" --at "$moment" 2>&1)" "to another disk" "an undelete that does not fit says where to go"
+passes "a moment that is open has not given way" "$QUORUMFS" undelete "$mnt/photos" --at "$moment" --into "$work/elsewhere"
+is "$(ls "$work/elsewhere/photos" | wc -l)" $photos "and has all files"
+exec 5<&-
+rm -r "$mnt/photos"
+again=$(fill second)
+passes "it does when it is closed ($again)" test "$again" -ge $((with_history - 2))
+rm "$mnt"/second*
+
 # --- snapshots do not ---
 for ((i = 0; i < with_history / 2; i++)); do cp "$work/value" "$mnt/kept$i"; done
 mkdir "$snapshots/large"

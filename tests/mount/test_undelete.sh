@@ -23,6 +23,17 @@ is "$(cat "$mnt/colour")" green "from the newest moment that has it"
 echo red >"$mnt/colour"
 has "$(undelete "$mnt/colour")" "is there and stays: $mnt/colour" "what is there is listed"
 is "$(cat "$mnt/colour")" red "and stays"
+within 60 grep -qs red "$at/-0s/colour"
+undelete "$mnt/colour" --into "$work" >/dev/null
+is "$(cat "$work/colour")" green "--into brings the version before the present one"
+mkdir "$mnt/here" && echo final >"$mnt/here/draft"
+unmount_store
+mount_store history_step=300 || exit 1
+(cd "$mnt/here" && rm -r "$mnt/here" && undelete draft >/dev/null)
+is "$(cat "$mnt/here/draft")" final "the first rm of a mount is undone at once, also from the deleted directory"
+"$QUORUMFS" gc --past "$mnt" >/dev/null
+rm "$mnt/here/draft"
+passes "and so is the first one after gc --past" undelete "$mnt/here/draft"
 
 # --- a tree ---
 mkdir -p "$mnt/a/below/deep" "$mnt/a/shared"
@@ -30,32 +41,32 @@ echo one >"$mnt/a/one" && : >"$mnt/a/empty" && random_bytes 300000 >"$mnt/a/belo
 ln "$mnt/a/below/long" "$mnt/a/link" && ln -s ../one "$mnt/a/below/symlink" && mkfifo "$mnt/a/fifo"
 truncate -s 50M "$mnt/a/sparse" && patch_at "$mnt/a/sparse" 20000000 middle
 setfattr -n user.taste -v sweet "$mnt/a/one" "$mnt/a/below" && setfacl -m u:nobody:r "$mnt/a/one"
-echo before >"$mnt/a/shared/plain" && setfacl -d -m u:nobody:rwx "$mnt/a/shared"
+echo before >"$mnt/a/shared/plain" && mkfifo "$mnt/a/shared/pipe" && setfacl -d -m u:nobody:rwx "$mnt/a/shared"
 [ "$(id -u)" -ne 0 ] || { chown -h 12:34 "$mnt/a/link" "$mnt/a/below/symlink" "$mnt/a/below" && chmod 4711 "$mnt/a/link"; }
 chmod 400 "$mnt/a/empty" && chmod 500 "$mnt/a/below/deep" && touch -d 2001-02-03 "$mnt/a/one" "$mnt/a/below"
 mkdir "$snapshots/whole"
 before=$(describe "$mnt/a")
 mv "$mnt/a" "$mnt/c" && mkdir "$mnt/a"
 fails_with 2 "is a tree" "a tree needs --at" undelete "$mnt/a"
-is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.moments[] | select(.at == "whole") | .names')" 11 "without it the moments are listed"
+is "$(undelete --json "$mnt/a" 2>/dev/null | jq '.moments[] | select(.at == "whole") | .names')" 12 "without it the moments are listed"
 is "$(ls "$mnt/a")" "" "and nothing is done"
-is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .stayed]')" '["whole",11,0,[]]' "mv a c; mkdir a; undelete a"
+is "$(undelete "$mnt/a" --at whole --json | jq -c '[.at, .restored, .failed, .stayed]')" '["whole",12,0,[]]' "mv a c; mkdir a; undelete a"
 touch -r "$mnt/c" "$mnt/a" # it was there, and stays as it is
 is "$(describe "$mnt/a")" "$before" "the tree is back, with attributes and links"
 is "$(describe "$mnt/c")" "$before" "and the one that was moved is whole"
 passes "holes stay holes" test "$(stat -c %b "$mnt/a/sparse")" -lt 1000
 echo changed >"$mnt/a/below/long"
 is "$(stat -c %s "$mnt/c/below/long")" 300000 "they are new files"
-rm -r "$mnt/a/shared/plain" "$mnt/a/below" && ln -s "$work" "$mnt/a/below"
-is "$(undelete "$mnt/a" --at whole --json | jq -c "[.restored, (.stayed | index(\"$mnt/a/below\") != null)]")" '[1,true]' \
-  "a symbolic link in the place of a directory stays"
+rm -r "$mnt/a/shared/"* "$mnt/a/below" && ln -s "$work" "$mnt/a/below"
+is "$(undelete "$mnt/a" --at whole --json 2>/dev/null | jq -c "[.restored, .failed, (.stayed | index(\"$mnt/a/below\") != null)]")" '[2,1,true]' \
+  "a symbolic link in the place of a directory stays, and that counts as a failure"
 passes "and is not followed" test ! -e "$work/long"
-is "$(getfacl -cp "$mnt/a/shared/plain")" "$(getfacl -cp "$mnt/c/shared/plain")" "a file inherits no access list that it did not have"
+is "$(getfacl -cp "$mnt/a/shared/"*)" "$(getfacl -cp "$mnt/c/shared/"*)" "a file inherits no access list that it did not have"
 rm -r "$mnt/a"
 has "$(undelete "$mnt/a/below/long" --at whole)" "3 brought back" "directories on the way are made"
 mkdir "$work/into"
 passes "--into takes another directory" undelete "$mnt/a" --at whole --into "$work/into"
-passes "also outside the mount" diff -r --no-dereference -x fifo "$work/into/a" "$mnt/c"
+passes "also outside the mount" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
 
 # --- bad input ---
 fails_with 2 "is no snapshot, and no time" "--at of nonsense" undelete "$mnt/a" --at tomorrow
@@ -63,6 +74,8 @@ fails_with 2 "no path" "--at of a path" undelete "$mnt/a" --at ../..
 fails_with 1 "no moment is as old" "--at of long ago" undelete "$mnt/a" --at -99d
 fails_with 1 "was not there" "a path that the moment lacks" undelete "$mnt/never" --at whole
 fails_with 1 "No such file" "--into of nothing" undelete "$mnt/a" --at whole --into "$work/nothing"
+fails_with 1 "Read-only" "--into the snapshots" undelete "$mnt/a" --at whole --into "$snapshots"
+fails_with 1 "" "a snapshot whose name is no UTF-8" mkdir "$snapshots/"$'\xff'
 fails_with 1 '"not-found"' "errors as JSON" undelete --json "$mnt/never"
 
 # --- a long value that is patched, deleted, restored and patched again ---

@@ -40,6 +40,7 @@ test('shm', executable('test_shm', 'test_shm.c', dependencies: storage_dep), sui
 test('write_buffer', executable('test_write_buffer', 'test_write_buffer.c', dependencies: storage_dep), suite: 'unit', protocol: 'tap', timeout: 120)
 test('blocks', executable('test_blocks', 'test_blocks.c', dependencies: storage_dep), suite: 'unit', protocol: 'tap')
 test('events', executable('test_events', 'test_events.c', dependencies: fs_dep), suite: 'unit', protocol: 'tap')
+test('moments', executable('test_moments', 'test_moments.c', dependencies: fs_dep), suite: 'unit', protocol: 'tap')
 test('busiest', executable('test_busiest', 'test_busiest.c', dependencies: fs_dep), suite: 'unit', protocol: 'tap')
 test('top_frame', executable('test_top_frame', 'test_top_frame.c', '../../fs/cli/top_frame.c', dependencies: fs_dep), suite: 'unit', protocol: 'tap')
 test('log', executable('test_log', 'test_log.c', dependencies: fs_dep), suite: 'unit', protocol: 'tap')

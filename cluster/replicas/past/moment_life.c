@@ -3,11 +3,12 @@
  *   taken -> all before it is settled: stored -> its record is settled: kept -> ending -> gone
  *
  * An automatic moment is taken QFS_MOMENT_STEP_S after a change. One is also taken before the first
- * change of a mount, so that the last changes of the former mount can be had back.
+ * change of a mount, so that the last changes of the former mount can be had back; and likewise
+ * after history was ended on request.
  *
  * Automatic moments end when a new one is kept (cluster/moments.h), or when room is short. They may
  * take as much of a disk as is still free there. Then the older half ends. When a write waits for
- * room, all of them end.
+ * room, all of them end. One that is held ends only on request.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -16,8 +17,10 @@
 #include <string.h>
 
 #define RETRY_US (500 * 1000)
-/* A moment that was read within this time does not end by age: somebody may be copying it. */
+/* A moment that was read within this time ends only for a write: somebody may be copying it. */
 #define IN_USE_US (60 * G_USEC_PER_SEC)
+/* A list of moments waits for one that was taken within this time. */
+#define AWAITED_US (2 * G_USEC_PER_SEC)
 #define ANY_DIRECTORY "*"
 
 static gint64 now_us(const QfsCoordinator *c) {
@@ -39,10 +42,18 @@ static gboolean is_automatic(const QfsKeptMoment *kept) {
   return kept->moment.name == NULL && kept->lost_in == NULL && kept->state != MOMENT_ENDING;
 }
 
-static guint count_automatic(const QfsCoordinator *c) {
+typedef enum { FOR_THRIFT, FOR_A_WRITE, ON_REQUEST } Why;
+
+static gboolean may_end(const QfsCoordinator *c, const QfsKeptMoment *kept, Why why) {
+  const gboolean is_in_use = kept->read_us != 0 && now_us(c) - kept->read_us < IN_USE_US;
+  return is_automatic(kept) && (why == ON_REQUEST || kept->holds == 0) &&
+         (why != FOR_THRIFT || !is_in_use);
+}
+
+static guint count_that_may_end(const QfsCoordinator *c, Why why) {
   guint n = 0;
   for (guint i = 0; i < c->past.moments->len; i++)
-    n += is_automatic(moment_at(c, i));
+    n += may_end(c, moment_at(c, i), why);
   return n;
 }
 
@@ -71,9 +82,9 @@ static void end(QfsCoordinator *c, QfsKeptMoment *kept, gboolean is_urgent) {
   c->past.is_busy = TRUE;
 }
 
-static void end_oldest_automatic(QfsCoordinator *c, guint n) {
+static void end_oldest_automatic(QfsCoordinator *c, guint n, Why why) {
   for (guint i = 0; i < c->past.moments->len && n > 0; i++)
-    if (is_automatic(moment_at(c, i))) {
+    if (may_end(c, moment_at(c, i), why)) {
       end(c, moment_at(c, i), TRUE);
       n--;
     }
@@ -86,9 +97,9 @@ static void end_by_age(QfsCoordinator *c, const QfsKeptMoment *newest) {
     if (kept->moment.position >= newest->moment.position || kept->state != MOMENT_KEPT ||
         !is_automatic(kept))
       continue;
-    const gboolean is_in_use = kept->read_us != 0 && now_us(c) - kept->read_us < IN_USE_US;
-    if (is_in_use || qfs_moment_is_worth_keeping(kept->moment.uptime_s, next_s,
-                                                 newest->moment.uptime_s, c->config.history_s))
+    if (!may_end(c, kept, FOR_THRIFT) ||
+        qfs_moment_is_worth_keeping(kept->moment.uptime_s, next_s, newest->moment.uptime_s,
+                                    c->config.history_s))
       next_s = kept->moment.uptime_s;
     else
       end(c, kept, FALSE);
@@ -124,10 +135,10 @@ static gboolean is_making_room(const QfsCoordinator *c) {
 }
 
 void qfs_past_give_way(QfsCoordinator *c) {
-  const guint n = BROKEN(history_stays_on_full_disk) ? 0 : count_automatic(c);
+  const guint n = BROKEN(history_stays_on_full_disk) ? 0 : count_that_may_end(c, FOR_A_WRITE);
   if (n > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "a write needs room: all automatic moments end");
-  end_oldest_automatic(c, n);
+  end_oldest_automatic(c, n, FOR_A_WRITE);
   if (c->past.sweep.has_garbage && !c->past.sweep.is_urgent)
     qfs_sweep_want(c, TRUE);
   if (c->past.gave_way_us == 0 && is_making_room(c))
@@ -147,7 +158,7 @@ static void mind_room(QfsCoordinator *c) {
   if (c->past.gave_way_us != 0 && qfs_garbage_waits(c))
     qfs_settle_soon(c);
   c->past.gave_way_us = 0;
-  const guint n = count_automatic(c);
+  const guint n = count_that_may_end(c, FOR_THRIFT);
   if (n == 0 || c->past.history_room == 0 || !is_room_short(c))
     return;
   if (c->past.sweep.has_garbage) {
@@ -155,7 +166,7 @@ static void mind_room(QfsCoordinator *c) {
     return;
   }
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "room is short: %u of %u automatic moments end", (n + 1) / 2, n);
-  end_oldest_automatic(c, (n + 1) / 2);
+  end_oldest_automatic(c, (n + 1) / 2, FOR_THRIFT);
 }
 
 /* ---- automatic moments ---- */
@@ -174,9 +185,9 @@ static gboolean may_take_automatic(const QfsCoordinator *c) {
 void qfs_past_before_change(QfsCoordinator *c) {
   if (c->config.history_s == 0 || c->past.due_us != 0)
     return;
-  if (!c->past.was_written && !c->config.create && has_rows(c) && may_take_automatic(c))
+  if (c->past.needs_first && has_rows(c) && may_take_automatic(c))
     take(c);
-  c->past.was_written = TRUE;
+  c->past.needs_first = FALSE;
   c->past.due_us = now_us(c) + (gint64)c->config.moment_step_ms * 1000;
   qfs_wake_at(c, c->past.due_us);
 }
@@ -298,6 +309,8 @@ static gboolean advance(QfsCoordinator *c, QfsKeptMoment *kept) {
     answer(c, kept);
     if (is_automatic(kept))
       end_by_age(c, kept);
+    if (kept->is_urgent) /* for a list that is parked */
+      qfs_wake_at(c, now_us(c));
   }
   if (kept->state == MOMENT_ENDING && has_ended(c, kept)) {
     qfs_sweep_want(c, kept->is_urgent || c->past.gave_way_us != 0);
@@ -343,7 +356,7 @@ static void end_loading(QfsCoordinator *c) {
   c->past.is_loaded = TRUE;
   qfs_sweep_want(c, FALSE); /* the last life may have ended before its sweep */
   if (c->config.history_s == 0)
-    end_oldest_automatic(c, G_MAXUINT);
+    end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
 }
 
 static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
@@ -389,6 +402,7 @@ void qfs_past_init(QfsCoordinator *c) {
   c->past.moments = g_ptr_array_new_with_free_func(moment_free);
   c->past.uptime_base_us = now_us(c);
   c->past.is_busy = c->config.has_past;
+  c->past.needs_first = !c->config.create;
 }
 
 void qfs_past_clear(QfsCoordinator *c) {
@@ -485,11 +499,34 @@ static void end_snapshot(QfsCoordinator *c, QfsOp *op) {
 }
 
 static void end_history(QfsCoordinator *c, QfsOp *op) {
-  end_oldest_automatic(c, G_MAXUINT);
+  end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
   c->past.due_us = 0;
-  c->past.was_written = TRUE;
+  c->past.needs_first = TRUE;
   qfs_sweep_want(c, TRUE);
   qfs_op_finish(c, op, QFS_OK);
+}
+
+/* Else `rm f; undelete f` would miss the moment that was taken before the rm. */
+static gboolean awaits_newest(QfsCoordinator *c) {
+  if (!is_one_on_its_way(c) || !qfs_past_may_work(c))
+    return FALSE;
+  QfsKeptMoment *newest = moment_at(c, c->past.moments->len - 1);
+  if (now_us(c) >= newest->taken_us + AWAITED_US)
+    return FALSE;
+  newest->is_urgent = TRUE;
+  qfs_wake_at(c, newest->taken_us + AWAITED_US);
+  return TRUE;
+}
+
+static QfsStatus hold(QfsCoordinator *c, guint64 position, gboolean begins) {
+  for (guint i = 0; i < c->past.moments->len; i++) {
+    QfsKeptMoment *kept = moment_at(c, i);
+    if (kept->moment.position == position && kept->state == MOMENT_KEPT) {
+      kept->holds += begins ? 1 : -1;
+      return QFS_OK;
+    }
+  }
+  return QFS_STALE;
 }
 
 static void moments_step(QfsCoordinator *c, QfsOp *op) {
@@ -498,13 +535,17 @@ static void moments_step(QfsCoordinator *c, QfsOp *op) {
   const QfsMomentAction action = (QfsMomentAction)op->request->flags;
   const gboolean is_possible = c->past.is_loaded && (action == QFS_MOMENTS_LIST ||
                                                      (qfs_past_may_work(c) && !qfs_has_lost(c)));
-  if (!is_possible) {
+  if (action == QFS_MOMENTS_HOLD || action == QFS_MOMENTS_RELEASE) {
+    qfs_op_finish(c, op, hold(c, op->request->moment, action == QFS_MOMENTS_HOLD));
+  } else if (!is_possible) {
     if (!c->past.is_loaded && c->past.load_status != QFS_OK && !qfs_is_held_up(c))
       qfs_op_finish(c, op, c->past.load_status);
     else if (!c->quorum && !c->past.is_loading && !qfs_is_held_up(c))
       qfs_op_finish(c, op, QFS_NO_QUORUM);
     else
       qfs_op_park(c, op);
+  } else if (action == QFS_MOMENTS_LIST && awaits_newest(c)) {
+    qfs_op_park(c, op);
   } else if (action == QFS_MOMENTS_LIST) {
     op->request->moments = readable_moments(c);
     qfs_op_finish(c, op, QFS_OK);

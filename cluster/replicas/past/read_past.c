@@ -18,11 +18,11 @@ static gboolean was_born(const QfsRecord *record, guint64 moment) {
   return record != NULL && (record->birth <= moment || BROKEN(past_shows_later_version));
 }
 
-/* A past version under its living key. */
+/* A past version under its living key. `seq` tells its UNTIL, so that it can be found again. */
 static QfsRecord *as_it_was(const QfsRecord *past) {
   QfsRecord *record = qfs_record_copy(past);
   g_free(record->key);
-  record->key = qfs_past_key_living(past->key, NULL);
+  record->key = qfs_past_key_living(past->key, &record->seq);
   return record;
 }
 
@@ -132,13 +132,38 @@ static void living_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *recor
   qfs_op_unref(c, op);
 }
 
+static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  QfsOp *op = data;
+  Get *get = op->extra;
+  if (goes_on(c, op, status)) {
+    if (qfs_record_exists(record) && was_born(record, op->request->moment))
+      found(get, as_it_was(record));
+    else
+      qfs_fetch(c, get->key, living_fetched, qfs_op_ref(op));
+  }
+  qfs_op_unref(c, op);
+}
+
+/* A past version that was shown before needs no listing. Any one of the key will do that spans the
+ * moment (H3). */
+static void look_for_key(Get *get) {
+  const QfsRequest *request = get->op->request;
+  const QfsRecord *shown = request->record;
+  if (shown != NULL && shown->seq >= request->moment && strcmp(shown->key, get->key) == 0) {
+    g_autofree char *past_key = qfs_past_key(get->key, shown->seq);
+    qfs_fetch(get->c, past_key, shown_fetched, qfs_op_ref(get->op));
+  } else {
+    qfs_fetch(get->c, get->key, living_fetched, qfs_op_ref(get->op));
+  }
+}
+
 static gboolean ask_key(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
   Get *get = (Get *)txn;
   g_assert(n == 1 && get->n_asked < G_N_ELEMENTS(get->answers));
   if (get->n_asked == get->n_answers) {
     g_free(get->key);
     get->key = g_strdup(keys[0]);
-    qfs_fetch(get->c, get->key, living_fetched, qfs_op_ref(get->op));
+    look_for_key(get);
   }
   *out = get->answers[get->n_asked++];
   return get->n_asked <= get->n_answers;

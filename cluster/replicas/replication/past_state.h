@@ -37,6 +37,7 @@ typedef struct {
   guint hurried;      /* 1 + the state for which a round of settling was asked for at once */
   gint64 taken_us;
   gint64 read_us;  /* when somebody read it last; 0: nobody did */
+  guint holds;     /* QFS_MOMENTS_HOLD that are not released */
   QfsOp *op;       /* waits for the state to end, referenced; or NULL */
   guint64 counted; /* its room, while a sweep counts */
   /* It is no moment but a note: rows of this directory were lost, and the moments before it may
@@ -60,7 +61,7 @@ typedef struct {
   gint64 uptime_base_us; /* QfsMoment.uptime_s counts from here, on the monotonic clock */
   gboolean is_busy;      /* something waits for the next event */
 
-  gboolean was_written; /* in this life */
+  gboolean needs_first; /* a moment is to be taken before the next change */
   gint64 due_us;        /* the next automatic moment; 0: nothing has changed since the last one */
   gint64 gave_way_us;   /* since when room is being made for a write; 0: it is not */
   gint64 made_room_us;  /* the last step of that */

@@ -1,0 +1,61 @@
+/* test_moments.c - the pure parts of the past: names of times, and keys of past versions. */
+#include "fs/util/moment_name.h"
+#include "storage/record/past_key.h"
+#include "storage/record/record.h"
+
+#include <string.h>
+
+#define NOON G_GINT64_CONSTANT(1797595200) /* 2026-12-18T12:00:00Z */
+
+static void test_times(void) {
+  static const struct {
+    const char *text;
+    gint64 from_noon_s;
+  } good[] = {{"-0s", 0},
+              {"-1h30m", -5400},
+              {"-1w", -7 * 86400},
+              {"2026-12-18T10:00:05Z", -7195},
+              {"2026-12-18T10:00Z", -7200},
+              {"2026-12-18T10:00+02:00", -14400},
+              {"2026-12-18 13:00", 0},
+              {"13:01", 60},
+              {"13:01:02", 62},
+              {"2026-12-18", -13 * 3600}};
+  static const char *const bad[] = {"",    "-",     "-1",         "1h",   "-1y",
+                                    "now", "25:00", "2026-13-01", "\xff", "-9999999999d"};
+  gint64 time_s;
+  for (gsize i = 0; i < G_N_ELEMENTS(good); i++) {
+    g_assert_true(qfs_moment_time_parse(good[i].text, NOON, &time_s));
+    g_assert_cmpint(time_s - NOON, ==, good[i].from_noon_s);
+  }
+  for (gsize i = 0; i < G_N_ELEMENTS(bad); i++)
+    g_assert_false(qfs_moment_time_parse(bad[i], NOON, &time_s));
+}
+
+/* Past keys are in the order of their names, and then of time, whatever bytes a name has. */
+static void test_keys(void) {
+  static const char *const keys[] = {"7/a",     "7/a\1", "7/a\1\1", "7/a\1\2",
+                                     "7/a\1ff", "7/a\2", "7/a0",    "7/b"};
+  static const guint64 untils[] = {1, 0xf, 0x10, G_MAXUINT64};
+  g_autofree char *before = g_strdup("");
+  for (gsize i = 0; i < G_N_ELEMENTS(keys); i++)
+    for (gsize k = 0; k < G_N_ELEMENTS(untils); k++) {
+      guint64 until;
+      char *past = qfs_past_key(keys[i], untils[k]);
+      g_autofree char *living = qfs_past_key_living(past, &until);
+      g_assert_cmpstr(living, ==, keys[i]);
+      g_assert_cmpuint(until, ==, untils[k]);
+      g_assert_cmpuint(qfs_key_hash(past), ==, qfs_key_hash(keys[i]));
+      g_assert_cmpint(strcmp(before, past), <, 0);
+      g_free(before);
+      before = past;
+    }
+}
+
+int main(int argc, char **argv) {
+  g_setenv("TZ", "CET-1", TRUE);
+  g_test_init(&argc, &argv, NULL);
+  g_test_add_func("/moments/times", test_times);
+  g_test_add_func("/moments/keys", test_keys);
+  return g_test_run();
+}
