@@ -133,6 +133,7 @@ struct QfsCoordinator {
     GHashTable *given_up; /* QfsObjectId -> the number of a write that was given up */
     GHashTable *staged;   /* set of QfsObjectId */
     GQueue garbage;       /* by seq */
+    gint64 discarded_us;  /* when nodes were last told to discard chunks; 0: never */
     guint64 extend_above; /* spans that end up to here are not extended */
     guint64 next_object;
     guint open_writes; /* have sent chunks, and their record is not at all holders */

@@ -16,6 +16,8 @@
 #include "storage/broken.h"
 
 #define LOOK_US (50 * 1000)
+/* A node gives the room of discarded chunks back in its idle time, after it has answered. */
+#define GIVING_BACK_US (500 * 1000)
 
 /* Nodes with space for the payload, and for `further` bytes. */
 static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 further) {
@@ -62,10 +64,13 @@ static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer d
 }
 
 gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us) {
-  const gboolean is_collecting = c->chunks.garbage.length > 0 || c->past.gave_way_us != 0;
+  const gint64 now_us = c->env->now_us(c->env);
+  const gboolean is_collecting =
+      c->chunks.garbage.length > 0 || c->past.gave_way_us != 0 ||
+      (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
   since_us = MAX(since_us, c->past.made_room_us);
   return is_collecting && !BROKEN(room_not_awaited) &&
-         c->env->now_us(c->env) - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
+         now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 
 gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {
@@ -80,7 +85,10 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
     if (op->space.again_us != 0) /* by fresh figures */
       QFS_ANNOUNCE(space_lacks, c);
-    const gboolean may_give_way = op->space.again_us == 0 && qfs_past_newest(c) != 0;
+    const gboolean may_give_way =
+        op->space.again_us == 0 &&
+        (qfs_past_newest(c) != 0 || c->past.sweep.has_garbage || c->past.sweep.objects.length > 0 ||
+         c->past.sweep.of_objects != NULL);
     op->space.is_last = !may_give_way && !qfs_space_may_come(c, op->began_us);
     op->space.again_us = now_us + LOOK_US;
     for (; nodes != 0; nodes &= nodes - 1) {
