@@ -30,8 +30,9 @@
  * The past is optional (`has_past`, cluster/moments.h). An engine that has it promises:
  *  T9. A moment shows each transaction that was answered before the moment was asked for, and none
  *      that began after it was made. It shows a transaction whole, or not at all.
- *  T10. At request->moment, `get` answers with the version that the key had then, and always with the
- *      same. Only its time of last reading may be a later one. A version that was lost is QFS_IO.
+ *  T10. At request->moment, `get` answers with the version that the key had then, and always with
+ *      the same. Only its time of last reading may be a later one. A version that was lost is
+ *      QFS_IO.
  * An engine without answers QFS_UNSUPPORTED.
  *
  * What needs no rule, an engine serves as it is asked (engine.h): a range of keys, the chunks of a

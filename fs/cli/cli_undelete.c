@@ -243,8 +243,25 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   return cli_print(out->str) && counts->failed == 0 ? CLI_OK : CLI_FAILED;
 }
 
+static volatile sig_atomic_t stopped_by;
+
+static void note_signal(int number) {
+  stopped_by = number;
+}
+
+/* The files that are begun are finished: a second run would take half a file for one that stays. */
+static void stop_at_signals(void) {
+  static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE};
+  const struct sigaction action = {.sa_handler = note_signal, .sa_flags = SA_RESTART};
+  for (gsize i = 0; i < G_N_ELEMENTS(numbers); i++) {
+    struct sigaction before;
+    if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
+      sigaction(numbers[i], &action, NULL);
+  }
+}
+
 static int restore(Undelete *u) {
-  QfsRestore what = {.stays = tell_stays, .failed = tell_failed, .data = u};
+  QfsRestore what = {.stays = tell_stays, .failed = tell_failed, .data = u, .stop = &stopped_by};
   u->target = g_strdup(u->into != NULL ? u->into : u->root);
   what.to = open(u->target, OPEN_DIRECTORY);
   if (what.to < 0)
@@ -255,9 +272,14 @@ static int restore(Undelete *u) {
   what.path = is_by_name ? name_of(u->key) : u->key;
   int status = what.from < 0 ? fail(u, u->at, errno) : CLI_OK;
   if (status == CLI_OK) {
+    stop_at_signals();
     const QfsRestoreCounts counts = qfs_restore(&what);
     status = print_counts(u, &counts);
     close(what.from);
+  }
+  if (stopped_by != 0) {
+    cli_fail(CLI_CODE_FAILED, "undelete: interrupted; run it again for the rest");
+    status = CLI_FAILED;
   }
   if (u->lacked_room && !u->json)
     cli_error("undelete: the disk is full, and the next write may end automatic moments: bring the "

@@ -1,7 +1,8 @@
 /* listing.c - directories of the past.
  *
- * An entry's offset is its ordinal, after "." and "..". An open directory keeps one page of entries.
- * Who goes back before that page is listed from the beginning again, which gives the same entries.
+ * An entry's offset is its ordinal, after "." and "..". An open directory keeps one page of
+ * entries. Who goes back before that page is listed from the beginning again, which gives the same
+ * entries.
  *
  * A moment is held while its root is open, as an open file keeps its room.
  */

@@ -20,7 +20,7 @@ G_BEGIN_DECLS
 QfsPastNodes *qfs_past_nodes_new(void);
 void qfs_past_nodes_free(QfsPastNodes *nodes);
 
-/* `ops` are those for living files. They go to fs->living_ops, and routing ones take their place. */
+/* `ops` are those for living files. They go to fs->living_ops, and routes take their place. */
 void qfs_past_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);
 /* The entry of "at" or "snapshots" in .quorumfs. FALSE: `name` is neither. */
 gboolean qfs_past_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out);

@@ -36,6 +36,7 @@ typedef struct {
   int from, to;
   char *path;
   gboolean is_new, inherits_nothing;
+  gboolean has_old_time; /* it was there with the time that it had then, and is to keep that */
   struct stat st;
 } Directory;
 
@@ -63,12 +64,20 @@ static void count(Run *run, const char *path, int error) {
   g_mutex_unlock(&run->lock);
 }
 
+static gboolean has_time_of(const struct stat *now, const struct stat *then) {
+  return now->st_mtim.tv_sec == then->st_mtim.tv_sec &&
+         now->st_mtim.tv_nsec == then->st_mtim.tv_nsec;
+}
+
 /* ---- directories ---- */
 
 static void directory_end(gpointer data) {
   Directory *dir = data;
   if (dir->is_new)
     count(dir->run, dir->path, qfs_make_attributes_like(dir->from, &dir->st, dir->to, FALSE));
+  struct stat now;
+  if (dir->has_old_time && fstat(dir->to, &now) == 0 && !has_time_of(&now, &dir->st))
+    futimens(dir->to, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, dir->st.st_mtim});
   close(dir->from);
   close(dir->to);
   g_free(dir->path);
@@ -108,7 +117,9 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
     return NULL;
   }
   Directory *dir = directory_new(parent->run, from, to, g_steal_pointer(&path), is_new);
+  struct stat now;
   dir->st = *st;
+  dir->has_old_time = !is_new && fstat(to, &now) == 0 && has_time_of(&now, st);
   return dir;
 }
 
@@ -152,6 +163,15 @@ static int link_to(const Run *run, const char *first, const QfsLike *like) {
   return error;
 }
 
+/* Did an earlier run bring it back, or has nobody changed it since? */
+static gboolean is_there_unchanged(const QfsLike *like) {
+  struct stat now;
+  return fstatat(like->to, like->name, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
+         has_time_of(&now, &like->st) && now.st_size == like->st.st_size &&
+         now.st_mode == like->st.st_mode && now.st_uid == like->st.st_uid &&
+         now.st_gid == like->st.st_gid;
+}
+
 static void make_linked(Directory *dir, const QfsLike *like) {
   Run *run = dir->run;
   const guint64 ino = like->st.st_ino;
@@ -159,7 +179,7 @@ static void make_linked(Directory *dir, const QfsLike *like) {
   g_autofree char *path = path_in(dir, like->name);
   const int error = first != NULL ? link_to(run, first, like) : qfs_make_like(like);
   count(run, path, error);
-  if (first == NULL && error == 0)
+  if (first == NULL && (error == 0 || (error == EEXIST && is_there_unchanged(like))))
     g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), g_steal_pointer(&path));
 }
 
@@ -193,7 +213,8 @@ static void restore_all(Directory *dir) {
   const int fd = openat(dir->from, ".", OPEN_DIRECTORY);
   DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
   const struct dirent *entry;
-  while (entries != NULL && (errno = 0, entry = readdir(entries)) != NULL)
+  while (entries != NULL && (errno = 0, !*dir->run->what->stop) &&
+         (entry = readdir(entries)) != NULL)
     if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
       restore_name(dir, entry->d_name, NULL);
   if (errno != 0)

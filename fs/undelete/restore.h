@@ -1,13 +1,15 @@
 /* restore.h - copies what a tree lacks from another one, with attributes and hard links.
  *
  * It uses ordinary system calls, follows no symbolic link, and never changes or replaces what is
- * there. A file appears whole or not at all.
+ * there. A file that fails is removed again. A run that was asked to stop leaves whole files, and a
+ * second run ends as one run would have.
  *
  * Threading: the callbacks are called one at a time, by any thread.
  */
 #pragma once
 
 #include <glib.h>
+#include <signal.h>
 
 G_BEGIN_DECLS
 
@@ -20,6 +22,7 @@ typedef struct {
   void (*stays)(const char *path, gpointer data); /* something else has that name */
   void (*failed)(const char *path, int error, gpointer data);
   gpointer data;
+  const volatile sig_atomic_t *stop; /* no further name is begun once this is not 0 */
 } QfsRestore;
 
 typedef struct {

@@ -11,10 +11,10 @@
  * The lengths in it make the encoding injective: two records have the same encoding only when
  * every field in it is the same. So comparing encodings by memcmp is a total order of versions.
  *
- * Sums. The sum of a record covers key (with its NUL), timestamp, seq, birth, head and tail. The sum
- * of a head covers the record's sum and all of that but the tail: whoever reads a row without its
- * tail verifies everything that was read, and a later reader of the tail verifies the rest. A chunk
- * has the same pair.
+ * Sums. The sum of a record covers key (with its NUL), timestamp, seq, birth, head and tail. The
+ * sum of a head covers the record's sum and all of that but the tail: whoever reads a row without
+ * its tail verifies everything that was read, and a later reader of the tail verifies the rest. A
+ * chunk has the same pair.
  */
 #include "storage/record/checksum.h"
 #include "storage/replica.h"

@@ -120,5 +120,14 @@ said=$(undelete "$mnt/many" --at many)
 diag "$keys keys came back in $(($(now_ms) - began)) ms"
 has "$said" "$((keys + (keys + 999) / 1000 + 1)) brought back" "$keys deleted keys come back"
 is "$(describe "$mnt/many" | md5sum)" "$before" "with attributes and links"
+rm -r "$mnt/many"
+for ((i = 1; i <= 3; i++)); do
+  "$QUORUMFS" undelete "$mnt/many" --at many >/dev/null 2>&1 &
+  within 60 test -e "$mnt/many/0/${i}00"
+  kill $! 2>/dev/null
+  wait $!
+done
+undelete "$mnt/many" --at many >/dev/null
+is "$(describe "$mnt/many" | md5sum)" "$before" "also when it is interrupted and run again"
 unmount_store
 finish

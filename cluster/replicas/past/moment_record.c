@@ -1,8 +1,8 @@
 /* moment_record.c - a moment as a record, so that nodes keep it like any other.
  *
- * The key is QFS_MOMENTS_DIR and the position, in hexadecimal digits. The record is a symbolic link,
- * because listings bring the targets of those along. The target is "automatic", "snapshot NAME" or
- * "lost DIRECTORY". mtime is the wall clock, and atime the uptime.
+ * The key is QFS_MOMENTS_DIR and the position, in hexadecimal digits. The record is a symbolic
+ * link, because listings bring the targets of those along. The target is "automatic", "snapshot
+ * NAME" or "lost DIRECTORY". mtime is the wall clock, and atime the uptime.
  */
 #include "cluster/replicas/past/past.h"
 

@@ -6,8 +6,8 @@
  * their chunks.
  *
  * Tombstones are ordinary writes, so a sweep goes on while nodes are away. A sweep costs as much as
- * there are past versions. So a pause follows it that is twenty times as long, up to a minute, unless
- * somebody waits for room.
+ * there are past versions. So a pause follows it that is twenty times as long, up to a minute,
+ * unless somebody waits for room.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

@@ -3,8 +3,8 @@
  * A write does not discard chunks that a past version may name (requests/commit.c). They go here.
  * A run asks all in-sync nodes for the records that name its objects, and adds the records that are
  * on their way meanwhile. Every later version is made from one of these. An object without a record
- * is garbage. Of the others one holder lists the rows, and a row is garbage if each record that owns
- * it owns a newer one of that index. Garbage goes as ever: after a round of settling, and when
+ * is garbage. Of the others one holder lists the rows, and a row is garbage if each record that
+ * owns it owns a newer one of that index. Garbage goes as ever: after a round of settling, and when
  * nobody has it pinned (replication/chunked_values.c).
  *
  * Unlike gc/chunk_gc.c a run goes on while nodes are away and while its objects are written. So it
