@@ -249,7 +249,7 @@ static void note_signal(int number) {
   stopped_by = number;
 }
 
-/* The files that are begun are finished: a second run would take half a file for one that stays. */
+/* So that what is done gets its name, and no draft is left. */
 static void stop_at_signals(void) {
   static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE};
   const struct sigaction action = {.sa_handler = note_signal, .sa_flags = SA_RESTART};

@@ -9,8 +9,6 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
-/* The store makes a new file and its first write one put. */
-#define ONE_WRITE_BYTES 65536
 #define XATTR_BYTES 65536 /* Linux's limit, of a value and of the list of names */
 
 static int error_of(long result) {
@@ -23,7 +21,8 @@ static int unless_not_permitted(int error) {
 
 /* ---- attributes ---- */
 
-/* By path, for a symbolic link or a special file can't be opened; else `from_path` is NULL. */
+/* By path, for a symbolic link or a special file can't be opened; else `from_path` is NULL.
+ * `from_path` is not followed, and `to_path` is. */
 static int copy_xattrs(int from, int to, const char *from_path, const char *to_path) {
   char names[XATTR_BYTES], value[XATTR_BYTES];
   const gssize len = from_path != NULL ? llistxattr(from_path, names, sizeof names)
@@ -32,10 +31,11 @@ static int copy_xattrs(int from, int to, const char *from_path, const char *to_p
   for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1) {
     const gssize size = from_path != NULL ? lgetxattr(from_path, name, value, sizeof value)
                                           : fgetxattr(from, name, value, sizeof value);
-    error = size < 0 ? errno
-                     : unless_not_permitted(error_of(
-                           from_path != NULL ? lsetxattr(to_path, name, value, (gsize)size, 0)
-                                             : fsetxattr(to, name, value, (gsize)size, 0)));
+    error = size < 0
+                ? errno
+                : unless_not_permitted(error_of(from_path != NULL
+                                                    ? setxattr(to_path, name, value, (gsize)size, 0)
+                                                    : fsetxattr(to, name, value, (gsize)size, 0)));
   }
   return error;
 }
@@ -74,7 +74,7 @@ static int copy_range(int from, int to, off_t at, off_t end) {
 
 /* Holes stay holes. */
 static int copy_bytes(int from, int to, const struct stat *st) {
-  if (st->st_size <= ONE_WRITE_BYTES || st->st_blocks * 512 >= st->st_size)
+  if (st->st_blocks * 512 >= st->st_size)
     return copy_range(from, to, 0, st->st_size);
   for (off_t at = 0; at < st->st_size;) {
     const off_t data = lseek(from, at, SEEK_DATA);
@@ -101,64 +101,91 @@ static int fill(const QfsLike *like, int to, gboolean has_mode) {
   return error;
 }
 
-/* A long file is written under another name, so that an interruption leaves no half of it. */
-static int make_value(const QfsLike *like) {
+static int make_value(const QfsLike *like, const char *name) {
   const struct stat *st = &like->st;
-  const gboolean is_long = st->st_size > ONE_WRITE_BYTES;
   const gboolean has_mode = like->inherits_nothing && st->st_uid == geteuid() &&
                             st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
-  if (is_long && faccessat(like->to, like->name, F_OK, AT_SYMLINK_NOFOLLOW) == 0)
-    return EEXIST;
-  g_autofree char *name =
-      is_long ? g_strdup_printf(".undelete-%08x%08x", g_random_int(), g_random_int())
-              : g_strdup(like->name);
   const int to = openat(like->to, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
                         has_mode ? st->st_mode & 0777 : 0600);
   if (to < 0)
     return errno;
-  int error = fill(like, to, has_mode);
-  if (close(to) != 0 && error == 0)
-    error = errno;
-  if (error == 0 && is_long)
-    error = error_of(renameat2(like->to, name, like->to, like->name, RENAME_NOREPLACE));
-  if (error != 0)
-    unlinkat(like->to, name, 0);
-  return error;
+  const int error = fill(like, to, has_mode);
+  return close(to) != 0 && error == 0 ? errno : error;
 }
 
-static int make_symlink(const QfsLike *like) {
+static int make_symlink(const QfsLike *like, const char *name) {
   char target[PATH_MAX + 1];
   const gssize len = readlinkat(like->from, like->name, target, sizeof target - 1);
   if (len < 0)
     return errno;
   target[len] = '\0';
-  return error_of(symlinkat(target, like->to, like->name));
+  return error_of(symlinkat(target, like->to, name));
 }
 
-static int make_other(const QfsLike *like) {
+/* `made` is an O_PATH descriptor. The directory's owner may have put another file in its place. */
+static int give_attributes(const QfsLike *like, int made) {
   const struct stat *st = &like->st;
   const struct timespec times[] = {st->st_atim, st->st_mtim};
-  int error = S_ISLNK(st->st_mode)
-                  ? make_symlink(like)
-                  : error_of(mknodat(like->to, like->name, st->st_mode, st->st_rdev));
-  if (error != 0)
-    return error;
+  struct stat now;
+  if (fstat(made, &now) != 0)
+    return errno;
+  if ((now.st_mode & S_IFMT) != (st->st_mode & S_IFMT) || now.st_rdev != st->st_rdev)
+    return EBUSY;
   g_autofree char *from = g_strdup_printf("/proc/self/fd/%d/%s", like->from, like->name),
-                  *to = g_strdup_printf("/proc/self/fd/%d/%s", like->to, like->name);
-  error = unless_not_permitted(
-      error_of(fchownat(like->to, like->name, st->st_uid, st->st_gid, AT_SYMLINK_NOFOLLOW)));
-  lremovexattr(to, "system.posix_acl_access");
+                  *to = g_strdup_printf("/proc/self/fd/%d", made);
+  removexattr(to, "system.posix_acl_access");
+  int error =
+      unless_not_permitted(error_of(fchownat(made, "", st->st_uid, st->st_gid, AT_EMPTY_PATH)));
   if (error == 0)
     error = copy_xattrs(-1, -1, from, to);
   if (error == 0 && !S_ISLNK(st->st_mode))
-    error = error_of(fchmodat(like->to, like->name, st->st_mode & 07777, AT_SYMLINK_NOFOLLOW));
-  if (error == 0)
-    error = error_of(utimensat(like->to, like->name, times, AT_SYMLINK_NOFOLLOW));
+    error = error_of(chmod(to, st->st_mode & 07777));
+  return error != 0 ? error : error_of(utimensat(AT_FDCWD, to, times, 0));
+}
+
+static int make_other(const QfsLike *like, const char *name) {
+  const struct stat *st = &like->st;
+  int error = S_ISLNK(st->st_mode)
+                  ? make_symlink(like, name)
+                  : error_of(mknodat(like->to, name, st->st_mode & S_IFMT, st->st_rdev));
   if (error != 0)
-    unlinkat(like->to, like->name, 0);
+    return error;
+  const int made = openat(like->to, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+  if (made < 0)
+    return errno;
+  error = give_attributes(like, made);
+  close(made);
   return error;
 }
 
+/* ---- names ---- */
+
+char *qfs_draft_name(void) {
+  return g_strdup_printf(".undelete-%08x%08x", g_random_int(), g_random_int());
+}
+
+static gboolean is_there(int dir, const char *name) {
+  struct stat st;
+  return fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+int qfs_draft_publish(int dir, const char *draft, const char *name) {
+  const int error = error_of(renameat2(dir, draft, dir, name, RENAME_NOREPLACE));
+  if (error != EINVAL) /* else the filesystem does not know the flag, as NFS */
+    return error;
+  return is_there(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
+}
+
 int qfs_make_like(const QfsLike *like) {
-  return S_ISREG(like->st.st_mode) ? make_value(like) : make_other(like);
+  if (!like->is_in_draft && is_there(like->to, like->name))
+    return EEXIST;
+  g_autofree char *name = like->is_in_draft ? g_strdup(like->name) : qfs_draft_name();
+  int error = S_ISREG(like->st.st_mode) ? make_value(like, name) : make_other(like, name);
+  if (error == EEXIST)
+    return error;
+  if (error == 0 && !like->is_in_draft)
+    error = qfs_draft_publish(like->to, name, like->name);
+  if (error != 0)
+    unlinkat(like->to, name, 0);
+  return error;
 }

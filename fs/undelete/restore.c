@@ -2,6 +2,7 @@
  *
  * One thread walks the directories and makes them. A pool makes the other files. A new directory
  * gets its attributes when its last entry is done, because making an entry changes its times.
+ * The topmost new directory is a draft (make_like.h) until then, which spares its files a rename.
  */
 #include "fs/undelete/restore.h"
 #include "fs/undelete/make_like.h"
@@ -23,22 +24,31 @@
 typedef struct {
   const QfsRestore *what;
   GThreadPool *pool;
-  GHashTable *linked; /* the walker's: st_ino -> the first path of a file with several names */
+  GHashTable *linked; /* the walker's: st_ino -> First, of a file with several names */
   GMutex lock;
   GCond has_room;
   guint waiting;           /* lock: files that the pool has not finished */
   QfsRestoreCounts counts; /* lock */
 } Run;
 
-/* Counted by g_atomic_rc_box: the walker has it, and each of its files in the pool. */
-typedef struct {
+/* Counted by g_atomic_rc_box: the walker has it, and each of its entries that is not done. */
+typedef struct Directory Directory;
+struct Directory {
   Run *run;
+  Directory *parent; /* NULL: it is the top */
   int from, to;
   char *path;
-  gboolean is_new, inherits_nothing;
+  char *draft_path; /* where it is until the draft is published; NULL: it was there before */
+  gboolean inherits_nothing;
   gboolean has_old_time; /* it was there with the time that it had then, and is to keep that */
   struct stat st;
-} Directory;
+};
+
+/* The name that the further names of a file are linked to. */
+typedef struct {
+  char *path, *draft_path; /* of its directory */
+  char *name;
+} First;
 
 typedef struct {
   Directory *dir;
@@ -71,16 +81,30 @@ static gboolean has_time_of(const struct stat *now, const struct stat *then) {
 
 /* ---- directories ---- */
 
+static void directory_unref(Directory *dir);
+
+static int finish_new(const Directory *dir) {
+  const int error = qfs_make_attributes_like(dir->from, &dir->st, dir->to, FALSE);
+  if (dir->parent->draft_path != NULL)
+    return error;
+  g_autofree char *draft = g_path_get_basename(dir->draft_path),
+                  *name = g_path_get_basename(dir->path);
+  const int failure = qfs_draft_publish(dir->parent->to, draft, name);
+  return failure == EEXIST ? EBUSY : failure != 0 ? failure : error;
+}
+
 static void directory_end(gpointer data) {
   Directory *dir = data;
-  if (dir->is_new)
-    count(dir->run, dir->path, qfs_make_attributes_like(dir->from, &dir->st, dir->to, FALSE));
   struct stat now;
-  if (dir->has_old_time && fstat(dir->to, &now) == 0 && !has_time_of(&now, &dir->st))
+  if (dir->draft_path != NULL)
+    count(dir->run, dir->path, finish_new(dir));
+  else if (dir->has_old_time && fstat(dir->to, &now) == 0 && !has_time_of(&now, &dir->st))
     futimens(dir->to, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, dir->st.st_mtim});
   close(dir->from);
   close(dir->to);
   g_free(dir->path);
+  g_free(dir->draft_path);
+  g_clear_pointer(&dir->parent, directory_unref);
 }
 
 static void directory_unref(Directory *dir) {
@@ -94,19 +118,39 @@ static gboolean inherits_nothing(int dir) {
 }
 
 /* Takes the descriptors and the path over. */
-static Directory *directory_new(Run *run, int from, int to, char *path, gboolean is_new) {
+static Directory *directory_new(Run *run, int from, int to, char *path) {
   Directory *dir = g_atomic_rc_box_new(Directory);
-  *dir = (Directory){.run = run, .from = from, .to = to, .path = path, .is_new = is_new};
+  *dir = (Directory){.run = run, .from = from, .to = to, .path = path};
   dir->inherits_nothing = inherits_nothing(to);
   return dir;
 }
 
+/* Makes a directory in `parent` that is a draft, or lies in one. Its descriptor; -1: errno. */
+static int make_draft(const Directory *parent, const char *name, char **out_draft_path) {
+  g_autofree char *draft = parent->draft_path != NULL ? g_strdup(name) : qfs_draft_name();
+  *out_draft_path = parent->draft_path != NULL ? g_build_filename(parent->draft_path, draft, NULL)
+                                               : path_in(parent, draft);
+  const int fd =
+      mkdirat(parent->to, draft, 0700) == 0 ? openat(parent->to, draft, OPEN_DIRECTORY) : -1;
+  if (fd < 0 || parent->draft_path != NULL)
+    return fd;
+  /* The parent's owner may have put another directory in its place, to be given that. */
+  g_autofree char *link = g_strdup_printf("/proc/self/fd/%d", fd);
+  g_autoptr(GDir) entries = g_dir_open(link, 0, NULL);
+  if (entries != NULL && g_dir_read_name(entries) == NULL)
+    return fd;
+  close(fd);
+  errno = EBUSY;
+  return -1;
+}
+
 /* Makes it if it is missing. NULL: that is counted. */
 static Directory *enter(Directory *parent, const char *name, const struct stat *st) {
-  g_autofree char *path = path_in(parent, name);
+  g_autofree char *path = path_in(parent, name), *draft_path = NULL;
   const int from = openat(parent->from, name, OPEN_DIRECTORY);
-  const gboolean is_new = from >= 0 && mkdirat(parent->to, name, 0700) == 0;
-  const int to = is_new || errno == EEXIST ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
+  int to = from >= 0 ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
+  if (from >= 0 && to < 0 && errno == ENOENT)
+    to = make_draft(parent, name, &draft_path);
   if (to < 0) {
     const int error = errno == ELOOP ? ENOTDIR : errno;
     if (error == ENOTDIR) /* it stays, and so the names below it are still missing */
@@ -116,10 +160,12 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
       close(from);
     return NULL;
   }
-  Directory *dir = directory_new(parent->run, from, to, g_steal_pointer(&path), is_new);
+  Directory *dir = directory_new(parent->run, from, to, g_steal_pointer(&path));
   struct stat now;
+  dir->parent = g_atomic_rc_box_acquire(parent);
+  dir->draft_path = g_steal_pointer(&draft_path);
   dir->st = *st;
-  dir->has_old_time = !is_new && fstat(to, &now) == 0 && has_time_of(&now, st);
+  dir->has_old_time = fstat(to, &now) == 0 && has_time_of(&now, st);
   return dir;
 }
 
@@ -152,12 +198,25 @@ static void make_later(Directory *dir, const QfsLike *like) {
   g_thread_pool_push(run->pool, job, NULL);
 }
 
-/* Somebody may have put a symbolic link on the way to the first name meanwhile. */
-static int link_to(const Run *run, const char *first, const QfsLike *like) {
-  g_autofree char *dir_path = g_path_get_dirname(first), *name = g_path_get_basename(first);
+static void first_free(gpointer data) {
+  First *first = data;
+  g_free(first->path);
+  g_free(first->draft_path);
+  g_free(first->name);
+  g_free(first);
+}
+
+/* Somebody may have put a symbolic link on the way meanwhile. */
+static int open_again(const Run *run, const char *path) {
   struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
-  const int dir = (int)syscall(SYS_openat2, run->what->to, dir_path, &how, sizeof how);
-  const int error = dir < 0 || linkat(dir, name, like->to, like->name, 0) != 0 ? errno : 0;
+  return (int)syscall(SYS_openat2, run->what->to, path[0] != '\0' ? path : ".", &how, sizeof how);
+}
+
+static int link_to(const Run *run, const First *first, const QfsLike *like) {
+  int dir = first->draft_path != NULL ? open_again(run, first->draft_path) : -1;
+  if (dir < 0)
+    dir = open_again(run, first->path);
+  const int error = dir < 0 || linkat(dir, first->name, like->to, like->name, 0) != 0 ? errno : 0;
   if (dir >= 0)
     close(dir);
   return error;
@@ -175,12 +234,15 @@ static gboolean is_there_unchanged(const QfsLike *like) {
 static void make_linked(Directory *dir, const QfsLike *like) {
   Run *run = dir->run;
   const guint64 ino = like->st.st_ino;
-  const char *first = g_hash_table_lookup(run->linked, &ino);
+  First *first = g_hash_table_lookup(run->linked, &ino);
   g_autofree char *path = path_in(dir, like->name);
   const int error = first != NULL ? link_to(run, first, like) : qfs_make_like(like);
   count(run, path, error);
-  if (first == NULL && (error == 0 || (error == EEXIST && is_there_unchanged(like))))
-    g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), g_steal_pointer(&path));
+  if (first != NULL || (error != 0 && !(error == EEXIST && is_there_unchanged(like))))
+    return;
+  first = g_new(First, 1);
+  *first = (First){g_strdup(dir->path), g_strdup(dir->draft_path), g_strdup(like->name)};
+  g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), first);
 }
 
 /* ---- the walk ---- */
@@ -189,8 +251,11 @@ static void restore_all(Directory *dir);
 
 /* `rest`: the way on from the name, or NULL. */
 static void restore_name(Directory *dir, const char *name, char **rest) {
-  QfsLike like = {
-      .from = dir->from, .to = dir->to, .name = name, .inherits_nothing = dir->inherits_nothing};
+  QfsLike like = {.from = dir->from,
+                  .to = dir->to,
+                  .name = name,
+                  .inherits_nothing = dir->inherits_nothing,
+                  .is_in_draft = dir->draft_path != NULL};
   if (fstatat(dir->from, name, &like.st, AT_SYMLINK_NOFOLLOW) != 0) {
     const int error = errno;
     g_autofree char *path = path_in(dir, name);
@@ -234,13 +299,13 @@ static void allow_all_descriptors(void) {
 
 QfsRestoreCounts qfs_restore(const QfsRestore *what) {
   Run run = {.what = what,
-             .linked = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free)};
+             .linked = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, first_free)};
   umask(0);
   allow_all_descriptors();
   g_mutex_init(&run.lock);
   g_cond_init(&run.has_room);
   run.pool = g_thread_pool_new(do_job, &run, THREADS, FALSE, NULL);
-  Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""), FALSE);
+  Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""));
   g_auto(GStrv) way = g_strsplit(what->path, "/", -1);
   if (way[0] != NULL)
     restore_name(top, way[0], way + 1);

@@ -1,8 +1,8 @@
 /* restore.h - copies what a tree lacks from another one, with attributes and hard links.
  *
  * It uses ordinary system calls, follows no symbolic link, and never changes or replaces what is
- * there. A file that fails is removed again. A run that was asked to stop leaves whole files, and a
- * second run ends as one run would have.
+ * there. A file appears whole or not at all, whatever ends the process. A second run ends as one
+ * run would have.
  *
  * Threading: the callbacks are called one at a time, by any thread.
  */

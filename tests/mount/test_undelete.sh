@@ -121,13 +121,16 @@ diag "$keys keys came back in $(($(now_ms) - began)) ms"
 has "$said" "$((keys + (keys + 999) / 1000 + 1)) brought back" "$keys deleted keys come back"
 is "$(describe "$mnt/many" | md5sum)" "$before" "with attributes and links"
 rm -r "$mnt/many"
-for ((i = 1; i <= 3; i++)); do
+has_begun() { compgen -G "$mnt/.undelete-*/0/200" >/dev/null || test -e "$mnt/many"; }
+for signal in KILL TERM; do
   "$QUORUMFS" undelete "$mnt/many" --at many >/dev/null 2>&1 &
-  within 60 test -e "$mnt/many/0/${i}00"
-  kill $! 2>/dev/null
-  wait $!
+  within 60 has_begun
+  kill -$signal $! 2>/dev/null
+  wait $! 2>/dev/null
+  [ $signal = TERM ] || rm -rf "$mnt"/.undelete-*
 done
+is "$(find "$mnt" -name '.undelete-*')" "" "a command that is asked to end leaves no draft"
 undelete "$mnt/many" --at many >/dev/null
-is "$(describe "$mnt/many" | md5sum)" "$before" "also when it is interrupted and run again"
+is "$(describe "$mnt/many" | md5sum)" "$before" "also when it is killed, interrupted, and run again"
 unmount_store
 finish
