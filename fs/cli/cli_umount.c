@@ -19,6 +19,7 @@
 
 #define EXIT_WAIT_MS 30000
 #define LOOK_MS 200
+#define ETCD_ENDS_MS 10000
 #define BUSY_PATIENCE_US (100 * 1000)
 #define WATCHERS_PATIENCE_US (10 * G_USEC_PER_SEC)
 
@@ -88,11 +89,13 @@ static void tell_users(const QfsMount *mount) {
             users != NULL ? users : "a process that this user may not see", program, path);
 }
 
-/* The daemon serves as long as any mount namespace has the mount. */
-static gboolean tell_elsewhere(const QfsMount *mount) {
+/* The daemon serves as long as any mount namespace has the mount. All mounts of etcd have one
+ * source, so what is found may be a new one with the same device number. Then the daemon ends. */
+static gboolean tell_elsewhere(const QfsMount *mount, int pidfd) {
   g_autofree char *there = NULL;
   const int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
-  if (pid == 0)
+  struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
+  if (pid == 0 || (qfs_mount_is_etcd(mount) && poll(&daemon, 1, ETCD_ENDS_MS) > 0))
     return FALSE;
   g_autofree char *path = qfs_shell_word(there);
   cli_error("%s: unmounted here, but another mount namespace, that of process %d, still has it; "
@@ -139,7 +142,8 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
       tell_users(mount);
     else
       cli_error("%s", error->message);
-  } else if (pidfd >= 0 && !lazy && (tell_elsewhere(mount) || !wait_for_end(pidfd, path, pid))) {
+  } else if (pidfd >= 0 && !lazy &&
+             (tell_elsewhere(mount, pidfd) || !wait_for_end(pidfd, path, pid))) {
     status = CLI_FAILED;
   }
   if (pidfd >= 0)
