@@ -37,9 +37,9 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/sbin/mount.fuse.quorumfs
 ./usr/share/bash-completion/completions/quorumfs
 ./usr/share/doc/quorumfs/NEWS
+./usr/share/doc/quorumfs/backup.md
 ./usr/share/doc/quorumfs/changelog.gz
 ./usr/share/doc/quorumfs/copyright
-./usr/share/doc/quorumfs/backup.md
 ./usr/share/doc/quorumfs/files.md
 ./usr/share/doc/quorumfs/many-machines.md
 ./usr/share/doc/quorumfs/monitoring/alerts.yml

@@ -169,7 +169,7 @@ def names(value):
 told = json.load(open(sys.argv[1]))
 told.pop("operations")  # named by what they count
 page = open(sys.argv[2] + "/fs/doc/scripts.md").read().split("## What `status --json` tells")[1].split("\n## ")[0]
-program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("control_status", "control_verdict", "counters"))
+program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("control_status", "control_verdict", "status_past", "counters"))
 known = set(re.findall(r"`([a-z_-]+)`", page))
 words = {"status", "top", "gc", "scrub", "repair"}  # commands
 print(sorted(names(told) - known), sorted(word for word in known - words if f'"{word}"' not in program))
