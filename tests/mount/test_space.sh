@@ -4,6 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
+is_over_etcd || store_options=store=$store,history=0 # rows are counted
 mount_store nodes=3,replicas=3 || exit 1
 chunk_bytes() { sql 1 "select coalesce(sum(bytes), 0) from chunks"; }
 
