@@ -45,13 +45,26 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
   return qfs_require_no_loop(txn, from->entry, to->key);
 }
 
-/* Writes the entry of `from` at `to`. Returns the next version of its file, borrowed. */
-static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to,
+/* F4. Has anything been at the path that a directory goes to? The name's own record tells, or the
+ * floor of a directory above it. */
+static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean *out) {
+  guint64 floor = 0;
+  if (to->entry == NULL && qfs_is_directory(from->entry) && !BROKEN(path_below_floor_is_new) &&
+      !qfs_read_floor(txn, to->key, &floor))
+    return FALSE;
+  *out = to->entry != NULL || floor != 0;
+  return TRUE;
+}
+
+/* Writes the entry of `from` at `to`. Returns the next version of its file, borrowed.
+ * A directory brings old versions to a path. If the path `is_used`, a new floor tells that they
+ * replace all that was deleted there. The former floor belonged to the former path. */
+static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean is_used,
                              guint64 timestamp) {
   QfsRecord *moved =
       qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
-  if (qfs_is_directory(moved) && to->entry != NULL && !BROKEN(replaced_directory_forgotten))
-    moved->digest = timestamp; /* F4 */
+  if (qfs_is_directory(moved))
+    moved->digest = is_used && !BROKEN(replaced_directory_forgotten) ? timestamp : 0;
   if (!qfs_key_is_nameless(to->key))
     qfs_tell(txn, QFS_CHANGE_RENAME, moved, from->key);
   if (from->file == from->entry || qfs_name_dangles(from))
@@ -76,7 +89,9 @@ void qfs_rule_rename(QfsTxn *txn) {
   const guint flags = txn->request->flags;
   QfsName from, to;
   guint64 timestamp, whiteout = 0;
-  if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to))
+  gboolean is_used;
+  if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to) ||
+      !read_is_used(txn, &from, &to, &is_used))
     return;
   if ((flags & QFS_RENAME_WHITEOUT) && !BROKEN(whiteout_not_left) &&
       !qfs_choose_number(txn, &whiteout))
@@ -85,9 +100,9 @@ void qfs_rule_rename(QfsTxn *txn) {
                             &timestamp))
     return;
 
-  const QfsRecord *moved = move(txn, &from, &to, timestamp);
+  const QfsRecord *moved = move(txn, &from, &to, is_used, timestamp);
   if (flags & QFS_RENAME_EXCHANGE) {
-    qfs_txn_answer(txn, moved, move(txn, &to, &from, timestamp));
+    qfs_txn_answer(txn, moved, move(txn, &to, &from, TRUE, timestamp));
     return;
   }
   vacate(txn, &from, whiteout, timestamp);

@@ -29,13 +29,12 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
+/* A directory stays in the queue until its turn, so that a second caller finds it there. */
 void qfs_fs_store_dir_times(QfsFs *fs) {
   g_mutex_lock(&fs->lock);
-  GQueue dirs = fs->dirty_dirs;
-  g_queue_init(&fs->dirty_dirs);
   fs->flush_armed = FALSE;
-  QfsInode *dir;
-  while ((dir = g_queue_pop_head(&dirs)) != NULL) {
+  for (guint n = fs->dirty_dirs.length; n > 0 && fs->dirty_dirs.length > 0; n--) {
+    QfsInode *dir = g_queue_pop_head(&fs->dirty_dirs);
     dir->times_dirty = FALSE;
     /* an explicit time must not be overtaken */
     gboolean later = dir->mutations > 0 || dir->blocked > 0;

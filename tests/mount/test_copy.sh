@@ -179,6 +179,16 @@ follows() { # TARGET [ANOTHER_HOST, which shows its own times for directories th
   diag "seed $seed, $round rounds"
   is "$differs" "" "the target follows random renames, links and deletions, with killed runs in between"
 }
+# Old files come to a path where the target has tombstones, by each way that a directory can take there.
+for way in "mv o p" "mkdir p; mv o/q p" "mkdir -p p/q; mv o/q/r p/q" "mkdir -p p/q; mv -T o/q p/q" "mkdir n; mv o/q n; mv n p"; do
+  (mkdir -p "$a"/ways/{o,p}/q/r && cd "$a/ways" && echo old >o/q/r/f && echo new >p/q/r/f)
+  copy -q "$a" "$b"
+  mv "$a"/ways/{p,away}
+  copy -q "$a" "$b"
+  (cd "$a/ways" && eval "$way")
+  is "$(copy -q "$b" "$a" && copy -q "$a" "$b" && cat {"$a","$b"}/ways/p/q/r/f)" $'old\nold' "an old file replaces a copied deletion: $way"
+  rm -r "$a/ways"
+done
 follows "$b"
 down "$b"
 mount_host one timeout=60000 && mount_host two timeout=60000 || exit 1

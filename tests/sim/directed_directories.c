@@ -1,5 +1,6 @@
 /* directed_directories.c - directories have numbers (directories.c): what moves, what is deleted in
  * them, and what never meets. */
+#include "cluster/files/files.h"
 #include "hand.h"
 
 static void make_two(Hand *hand, const char *a, const char *b) {
@@ -197,6 +198,32 @@ static void test_replaced(void) {
   hand_free(hand);
 }
 
+static guint64 floor_at(Hand *hand, const char *key) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  hand_submit(hand, request);
+  while (!hand_is_answered(request))
+    hand_run(hand, 1000);
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  const guint64 floor = qfs_floor_of(request->record);
+  qfs_request_free(request);
+  return floor;
+}
+
+static void test_moved_below_floor(void) {
+  /* A copy of the store has tombstones up to the floor of `a`. Only a higher floor tells it that the
+   * older files of a directory that is moved below `a` replace them. */
+  Hand *hand = hand_new(3, 3);
+  make_any(hand, "a");
+  make_any(hand, "old");
+  g_assert_cmpint(hand_rename(hand, "a", "b"), ==, QFS_OK);
+  g_autofree char *below = qfs_key_in(make_any(hand, "a"), "below");
+  g_assert_cmpint(hand_rename(hand, "old", below), ==, QFS_OK);
+  g_assert_cmpuint(floor_at(hand, below), >, floor_at(hand, "a"));
+  g_assert_cmpint(hand_rename(hand, below, "unused"), ==, QFS_OK);
+  g_assert_cmpuint(floor_at(hand, "unused"), ==, 0);
+  hand_free(hand);
+}
+
 static void test_place_stays(void) {
   /* Something is deleted again in a directory that is not there: its number is kept as long as that
    * is remembered. */
@@ -305,6 +332,7 @@ void directed_directories_add(void) {
   g_test_add_func("/directories/deleted-stays-deleted", test_stays_deleted);
   g_test_add_func("/directories/moved-away-is-deleted-there", test_moved_away);
   g_test_add_func("/directories/replaced-is-deleted-there", test_replaced);
+  g_test_add_func("/directories/moved-below-a-floor", test_moved_below_floor);
   g_test_add_func("/directories/number-of-one-that-is-not-there", test_place_stays);
   g_test_add_func("/directories/late-times", test_late_times);
   g_test_add_func("/directories/numbers-are-given-once", test_given_once);
