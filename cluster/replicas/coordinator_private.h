@@ -126,6 +126,7 @@ struct QfsCoordinator {
     GHashTable *by_key;
     GQueue order;
     gsize bytes;
+    QfsAbsence absent[QFS_ABSENCES];
   } record_cache;
 
   struct {

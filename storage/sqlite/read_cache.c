@@ -33,9 +33,8 @@ void qfs_gap_clear(QfsGap *gap) {
   g_clear_pointer(&gap->above, g_free);
 }
 
-static gboolean is_in_gap(const QfsReadCache *read_cache, const char *key) {
-  const QfsGap *gap = &read_cache->gap;
-  return read_cache->has_gap && (gap->below == NULL || qfs_key_order(gap->below, key) < 0) &&
+gboolean qfs_gap_has(const QfsGap *gap, const char *key) {
+  return (gap->below == NULL || qfs_key_order(gap->below, key) < 0) &&
          (gap->above == NULL || qfs_key_order(key, gap->above) < 0);
 }
 
@@ -98,7 +97,7 @@ gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecor
   }
   QfsRecord *record = read_cache->place[g_str_hash(key) % PLACES];
   const gboolean is_found = record != NULL && strcmp(record->key, key) == 0;
-  if (!is_found && !is_in_gap(read_cache, key))
+  if (!is_found && !(read_cache->has_gap && qfs_gap_has(&read_cache->gap, key)))
     return FALSE;
   *out_record = is_found ? qfs_record_ref(record) : NULL;
   return TRUE;

@@ -26,6 +26,7 @@ typedef struct {
   char *below, *above;
 } QfsGap;
 void qfs_gap_clear(QfsGap *gap);
+gboolean qfs_gap_has(const QfsGap *gap, const char *key);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsGap, qfs_gap_clear)
 
 QfsReadCache *qfs_read_cache_new(sqlite3_file *file); /* of the database; must not outlive it */

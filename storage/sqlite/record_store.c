@@ -172,6 +172,12 @@ static gboolean stored_head(QfsConnection *connection, const char *key, guint64 
   g_autoptr(QfsRecord) head = NULL;
   if (!read_row(connection, key, QFS_ROW_HEAD, &head, error))
     return FALSE;
+  if (head == NULL && qfs_version_cache_wants_gap(connection->versions)) {
+    QfsGap gap;
+    if (!qfs_row_check_index(connection, key, &gap, error))
+      return FALSE;
+    qfs_version_cache_note_gap(connection->versions, gap);
+  }
   *out_timestamp = head != NULL ? head->timestamp : 0;
   *out_stored = head != NULL ? qfs_record_counted(head) : (QfsCounted){-1, 0};
   return TRUE;

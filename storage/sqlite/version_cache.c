@@ -1,12 +1,18 @@
 /* version_cache.c - see version_cache.h: a table in which the key alone says where its entry is. */
 #include "storage/sqlite/version_cache.h"
 
+#include "storage/broken.h"
+
 #include <string.h>
 
 #define PLACES 512
+#define MISSES_PER_GAP 8
 
 struct QfsVersionCache {
   QfsHead place[PLACES];
+  gboolean has_gap;
+  QfsGap gap;
+  guint misses;
 };
 
 QfsVersionCache *qfs_version_cache_new(void) {
@@ -25,8 +31,23 @@ static guint place_of(const char *key) {
 }
 
 const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key) {
-  const QfsHead *head = versions != NULL ? &versions->place[place_of(key)] : NULL;
-  return head != NULL && head->key != NULL && strcmp(head->key, key) == 0 ? head : NULL;
+  static const QfsHead no_row = {.kind = -1};
+  if (versions == NULL)
+    return NULL;
+  const QfsHead *head = &versions->place[place_of(key)];
+  if (head->key != NULL && strcmp(head->key, key) == 0)
+    return head;
+  return versions->has_gap && qfs_gap_has(&versions->gap, key) ? &no_row : NULL;
+}
+
+gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions) {
+  return versions != NULL && versions->misses++ % MISSES_PER_GAP == 0;
+}
+
+void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap) {
+  qfs_gap_clear(&versions->gap);
+  versions->gap = gap;
+  versions->has_gap = TRUE;
 }
 
 void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind,
@@ -35,6 +56,10 @@ void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 
   if (head->key == NULL || strcmp(head->key, key) != 0) {
     g_free(head->key);
     head->key = g_strdup(key);
+  }
+  if (versions->has_gap && qfs_gap_has(&versions->gap, key) && !BROKEN(storage_gap_outlives_row)) {
+    g_free(versions->gap.below);
+    versions->gap.below = g_strdup(key);
   }
   head->timestamp = timestamp;
   head->kind = kind;
@@ -48,6 +73,8 @@ void qfs_version_cache_forget(QfsVersionCache *versions, const char *key) {
 }
 
 void qfs_version_cache_forget_all(QfsVersionCache *versions) {
+  versions->has_gap = FALSE;
+  qfs_gap_clear(&versions->gap);
   for (guint i = 0; i < PLACES; i++)
     g_clear_pointer(&versions->place[i].key, g_free);
 }

@@ -43,12 +43,23 @@ void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node);
 
 /* ---- versions used lately: record_cache.c ---- */
 
+#define QFS_ABSENCES 64
+
+typedef struct {
+  GRefString *key; /* had no row; NULL: the place is free */
+  guint64 counter, epoch;
+} QfsAbsence;
+
 void qfs_record_cache_init(QfsCoordinator *c);
 void qfs_record_cache_clear(QfsCoordinator *c);
 /* What is certainly the newest acknowledged version, as if read now; borrowed, NULL: to be read. */
 QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 hash);
 /* `record` (may be NULL) is the newest acknowledged version as of the key's counter now. */
 void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash);
+/* The same two for a key that has no row, as of `counter`. */
+gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash);
+void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
+                                  guint64 counter);
 
 /* ---- the newest record of a key: read_record.c ---- */
 

@@ -214,6 +214,8 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   QfsNodeSet left = answer & ~fetch->failed & ~fetch->absent_at;
   if (fetch->absent_at != 0 &&
       (left == 0 || qfs_set_size(fetch->absent_at) >= (BROKEN(absence_of_one) ? 1 : 2))) {
+    if (qfs_set_size(fetch->absent_at) >= 2)
+      qfs_record_cache_note_absent(c, fetch->key, fetch->hash, fetch->counter);
     fetch_end(c, fetch, QFS_OK, NULL);
     return;
   }
@@ -222,8 +224,8 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
     return;
   }
   QfsRecord *known = fetch->base ? qfs_record_cache_find(c, fetch->key, fetch->hash) : NULL;
-  if (known != NULL) {
-    g_autoptr(QfsRecord) held = qfs_record_ref(known);
+  if (known != NULL || (fetch->base && qfs_record_cache_is_absent(c, fetch->key, fetch->hash))) {
+    g_autoptr(QfsRecord) held = known != NULL ? qfs_record_ref(known) : NULL;
     fetch_end(c, fetch, QFS_OK, held);
     return;
   }

@@ -6,6 +6,9 @@
  * counts like one (C3), while the key's counter and the epoch are what they were when it was made,
  * and where a direct read would be possible now. Only versions that exist: whether a tombstone is
  * still there is the nodes' to say. Gets do not use it: they are to find rows that have gone bad.
+ *
+ * The kernel looks a name up before it creates it. So the last keys without a row are kept, too,
+ * apart from the versions: a search for a program or a header would push those out.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -32,6 +35,28 @@ void qfs_record_cache_init(QfsCoordinator *c) {
 
 void qfs_record_cache_clear(QfsCoordinator *c) {
   g_clear_pointer(&c->record_cache.by_key, g_hash_table_unref);
+  for (guint i = 0; i < QFS_ABSENCES; i++)
+    g_clear_pointer(&c->record_cache.absent[i].key, g_ref_string_release);
+}
+
+static gboolean is_current(QfsCoordinator *c, guint64 hash, guint64 counter, guint64 epoch) {
+  return epoch == c->view.epoch &&
+         (counter == qfs_key_counter(c, hash) || BROKEN(recent_kept_too_long));
+}
+
+gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
+  const QfsAbsence *absence = &c->record_cache.absent[hash % QFS_ABSENCES];
+  return absence->key != NULL && strcmp(absence->key, key) == 0 &&
+         (is_current(c, hash, absence->counter, absence->epoch) || BROKEN(absence_kept_too_long));
+}
+
+void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
+                                  guint64 counter) {
+  QfsAbsence *absence = &c->record_cache.absent[hash % QFS_ABSENCES];
+  if (c->config.record_cache_bytes == 0)
+    return;
+  g_clear_pointer(&absence->key, g_ref_string_release);
+  *absence = (QfsAbsence){g_ref_string_acquire(key), counter, c->view.epoch};
 }
 
 static void drop(QfsCoordinator *c, Cached *recent) {
@@ -44,8 +69,7 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 has
   Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
   if (recent == NULL)
     return NULL;
-  if (recent->epoch != c->view.epoch ||
-      (recent->counter != qfs_key_counter(c, hash) && !BROKEN(recent_kept_too_long))) {
+  if (!is_current(c, hash, recent->counter, recent->epoch)) {
     drop(c, recent);
     return NULL;
   }
