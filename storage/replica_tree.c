@@ -15,10 +15,7 @@ gboolean qfs_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_r
 }
 
 static const char *name_of(const QfsRecord *record) {
-  gsize len;
-  const char *name;
-  qfs_key_split(record->key, &len, &name);
-  return name;
+  return qfs_key_name(record->key);
 }
 
 /* Rows that are no tombstones, page by page, until there is one more than `limit`. */

@@ -136,11 +136,6 @@ static void sort_out(GPtrArray *entries, const char *end) {
   }
 }
 
-static const char *name_of(const char *key) {
-  const char *slash = strrchr(key, '/');
-  return slash != NULL ? slash + 1 : key;
-}
-
 /* A page of what the node has, with the directories of the others. Where one of them has more it
  * ends: at *out_end, a key, newly allocated; NULL: nothing follows. */
 static int list(QfsControl *control, guint node, const char *dir, const char *after, guint limit,
@@ -180,7 +175,7 @@ int qfs_control_key_list(QfsControl *control, guint node, const char *below, con
   g_autofree char *end = NULL;
   g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   do { /* others may have a page of files, of which this node has none */
-    g_autofree char *from = g_strdup(end != NULL ? name_of(end) : after);
+    g_autofree char *from = g_strdup(end != NULL ? qfs_key_name(end) : after);
     g_clear_pointer(&end, g_free);
     error = list(control, node, dir, from, limit, entries, &end);
   } while (error == 0 && entries->len == 0 && end != NULL);

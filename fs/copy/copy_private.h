@@ -36,7 +36,6 @@ void copy_entry_unref(CopyEntry *entry); /* accepts NULL */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyEntry, copy_entry_unref)
 void copy_entry_saw(CopyEntry *entry, const QfsRecord *target);
 char *copy_entry_path(const CopyEntry *entry); /* "" for the root; newly allocated */
-const char *copy_name_of(const QfsRecord *record);
 /* P4. Does a version of the target in this directory count as deleted? */
 gboolean copy_is_outdated(const CopyEntry *dir, const QfsRecord *target);
 /* P1, P4. `source` as the target is to get it, a private copy; NULL: the target's version stays. */

@@ -1,20 +1,13 @@
 /* entry.c - one name on both sides, and whose version wins. */
 #include "fs/copy/copy_private.h"
 
-const char *copy_name_of(const QfsRecord *record) {
-  gsize dir_len;
-  const char *name;
-  qfs_key_split(record->key, &dir_len, &name);
-  return name;
-}
-
 CopyEntry *copy_entry_new(CopyEntry *parent, const QfsRecord *source, const QfsRecord *target) {
   CopyEntry *entry = g_new0(CopyEntry, 1);
   g_atomic_ref_count_init(&entry->refs);
   entry->parent = copy_entry_ref(parent);
   entry->depth = parent != NULL ? parent->depth + 1 : 0;
   entry->key =
-      parent != NULL ? qfs_key_in(parent->target->number, copy_name_of(source)) : g_strdup("");
+      parent != NULL ? qfs_key_in(parent->target->number, qfs_key_name(source->key)) : g_strdup("");
   entry->source = qfs_record_ref(source);
   copy_entry_saw(entry, target);
   return entry;
@@ -52,7 +45,7 @@ void copy_entry_saw(CopyEntry *entry, const QfsRecord *target) {
 char *copy_entry_path(const CopyEntry *entry) {
   g_autofree const char **names = g_new0(const char *, entry->depth + 1);
   for (; entry->parent != NULL; entry = entry->parent)
-    names[entry->depth - 1] = copy_name_of(entry->source);
+    names[entry->depth - 1] = qfs_key_name(entry->source->key);
   return g_strjoinv("/", (char **)names);
 }
 

@@ -154,9 +154,10 @@ static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrAr
     const QfsRecord *source = page_next(sources), *target = page_next(targets);
     if (source == NULL && (target == NULL || dir->source_floor <= dir->target_floor))
       return FALSE;
-    const int order = source == NULL   ? 1
-                      : target == NULL ? -1
-                                       : strcmp(copy_name_of(source), copy_name_of(target));
+    const int order = source == NULL ? 1
+                      : target == NULL
+                          ? -1
+                          : strcmp(qfs_key_name(source->key), qfs_key_name(target->key));
     if (order <= 0) {
       /* A name below a tombstone: the directory was made anew since its parent was listed. */
       if (qfs_is_directory(dir->source) || !qfs_record_exists(source))
@@ -168,7 +169,7 @@ static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrAr
     sources->at += order <= 0;
     targets->at += order >= 0;
     g_free(dir->after);
-    dir->after = g_strdup(copy_name_of(order <= 0 ? source : target));
+    dir->after = g_strdup(qfs_key_name((order <= 0 ? source : target)->key));
   }
   return TRUE;
 }

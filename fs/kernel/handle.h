@@ -16,7 +16,8 @@
  *   H3. Only read(2) by a `pinned` handle sees the pinned version; a page fill (a READ without lock
  *       owner: mmap, page cache) always gets the newest, so cached pages never hold an old version
  *       on purpose. Its first read(2) pins anew what who opens the file then would get; a later
- *       pass pins the newest version. The pin ends when its sequential pass reached the end, reads elsewhere, or pauses for QFS_PIN_US.
+ *       pass pins the newest version. The pin ends when its sequential pass reached the end,
+ *       reads elsewhere, or pauses for QFS_PIN_US.
  *
  * Threading: fields by fs->lock; functions as named.
  */

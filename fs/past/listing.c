@@ -102,11 +102,6 @@ static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info 
 
 /* ---- the answer ---- */
 
-static const char *name_of(const QfsRecord *record) {
-  const char *slash = strrchr(record->key, '/');
-  return slash != NULL ? slash + 1 : record->key;
-}
-
 typedef struct {
   QfsCall *call;
   gboolean plus;
@@ -148,7 +143,7 @@ static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
     Answer answer = {.call = call, .plus = call->flags, .bytes = bytes, .entered = entered};
     for (guint64 at = call->offset; at < first + page->len; at++) {
       const QfsRecord *record = at >= DOTS ? page->pdata[at - first] : NULL;
-      const char *name = record != NULL ? name_of(record) : at == 0 ? "." : "..";
+      const char *name = record != NULL ? qfs_key_name(record->key) : at == 0 ? "." : "..";
       if (!add_entry(&answer, listing, name, record, at))
         break;
     }
@@ -210,7 +205,9 @@ static void run_readdir(QfsCall *call) {
   if (listing->dir.record != NULL) {
     request->type = QFS_REQUEST_LIST;
     request->key = qfs_dir_text(listing->dir.record->number);
-    request->after = begins ? NULL : g_strdup(name_of(page->pdata[page->len - 1]));
+    request->after =
+        begins ? NULL
+               : g_strdup(qfs_key_name(((const QfsRecord *)page->pdata[page->len - 1])->key));
     request->limit = PAGE_ENTRIES;
     request->moment = listing->dir.moment;
   }

@@ -55,10 +55,7 @@ gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord *
 }
 
 static const char *name_of(const QfsRecord *record) {
-  gsize dir_len;
-  const char *name;
-  qfs_key_split(record->key, &dir_len, &name);
-  return name;
+  return qfs_key_name(record->key);
 }
 
 /* As a listing shows it. */

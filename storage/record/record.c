@@ -190,6 +190,11 @@ void qfs_key_split(const char *key, gsize *out_dir_len, const char **out_name) {
   *out_name = slash + 1;
 }
 
+const char *qfs_key_name(const char *key) {
+  const char *slash = strrchr(key, '/');
+  return slash != NULL ? slash + 1 : key;
+}
+
 int qfs_key_order(const char *a, const char *b) {
   gsize a_len, b_len;
   const char *a_name, *b_name;

@@ -205,6 +205,7 @@ guint64 qfs_digest(gconstpointer data, gsize len);
  * "12/c" -> "12", "c"; "a" -> "", "a"; "" -> "", "". The store's own "/a" is "a" in "/", not in
  * "". */
 void qfs_key_split(const char *key, gsize *out_dir_len, const char **out_name);
+const char *qfs_key_name(const char *key); /* the name alone; it points into `key` */
 /* By directory, then by name: <0, 0, >0. */
 int qfs_key_order(const char *a, const char *b);
 char *qfs_key_join(const char *dir, const char *name); /* newly allocated */

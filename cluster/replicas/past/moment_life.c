@@ -130,8 +130,7 @@ static gboolean is_making_room(const QfsCoordinator *c) {
   for (guint i = 0; i < c->past.moments->len; i++)
     if (moment_at(c, i)->state == MOMENT_ENDING)
       return TRUE;
-  return c->past.sweep.is_urgent || c->past.sweep.objects.length > 0 ||
-         c->past.sweep.of_objects != NULL;
+  return c->past.sweep.is_urgent || qfs_past_has_suspects(c);
 }
 
 void qfs_past_give_way(QfsCoordinator *c) {

@@ -6,7 +6,6 @@
  *
  * An answer counts only if the moment is still kept at its end, for its versions go after it.
  */
-#include "cluster/files/files.h"
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -26,166 +25,123 @@ static QfsRecord *as_it_was(const QfsRecord *past) {
   return record;
 }
 
-static const char *name_of(const char *key) {
-  const char *slash = strrchr(key, '/');
-  return slash != NULL ? slash + 1 : key;
-}
-
 /* Lists past versions of the directory of `key`, from behind those of `key` up to `until`. */
 static void list_past(QfsCoordinator *c, QfsOp *op, const char *key, guint64 until, guint limit,
-                      QfsListDone done) {
+                      QfsListDone done, gpointer data) {
   g_autofree char *dir = qfs_past_key(key, until);
   char *slash = strrchr(dir, '/');
   *slash = '\0';
-  qfs_list_names(c, op, dir, slash + 1, limit, done, qfs_op_ref(op));
+  qfs_list_names(c, op, dir, slash + 1, limit, done, data);
 }
 
-/* FALSE: the op is answered. */
-static gboolean goes_on(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
-  if (op->request == NULL)
-    return FALSE;
-  if (c->past.is_loaded && !qfs_past_use(c, op->request->moment))
-    status = QFS_STALE;
-  if (status != QFS_OK)
-    qfs_op_finish(c, op, status);
-  return status == QFS_OK;
-}
-
-static QfsOp *begin(QfsCoordinator *c, QfsRequest *request, gpointer extra, GDestroyNotify free) {
-  QfsOp *op = qfs_op_ref(qfs_op_new(c, request, NULL));
-  op->extra = extra;
-  op->extra_free = free;
-  qfs_wake_at(c, op->deadline_us);
-  goes_on(c, op, c->past.is_loaded ? QFS_OK : QFS_NO_QUORUM);
-  return op;
+/* `status`, unless nobody waits or the moment can't be read. */
+static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
+  if (op->request == NULL || !c->past.is_loaded)
+    return QFS_NO_QUORUM;
+  return qfs_past_use(c, op->request->moment) ? status : QFS_STALE;
 }
 
 /* ---- GET ---- */
 
+/* The search for the version of one key. */
 typedef struct {
-  QfsTxn txn; /* first: the rule's pointer is one to this */
-  QfsCoordinator *c;
-  QfsOp *op;
-  char *key; /* that is being read */
-  QfsRecord *answers[2];
-  guint n_answers;
-  guint n_asked; /* in this run of the rule */
-  gboolean is_deciding;
-} Get;
+  QfsOp *op; /* borrowed: `data` keeps it */
+  char *key;
+  QfsFetchDone done;
+  gpointer data;
+} Search;
 
-static void run(Get *get) {
-  qfs_txn_reset(&get->txn, get->op->request);
-  get->n_asked = 0;
-  get->is_deciding = TRUE;
-  qfs_files_decide(&get->txn);
-  get->is_deciding = FALSE;
-  if (get->n_asked > get->n_answers || get->op->request == NULL)
-    return;
-  qfs_txn_fill_in(&get->txn, get->op->request);
-  qfs_op_finish(get->c, get->op, get->txn.status);
+static void search_end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *version) {
+  search->done(c, status, version, search->data);
+  g_free(search->key);
+  g_free(search);
 }
 
-/* Takes `version` over; NULL: the key had none. */
-static void found(Get *get, QfsRecord *version) {
-  g_autofree char *dir = g_strndup(get->key, MAX((gsize)(name_of(get->key) - get->key), 1) - 1);
-  if (version == NULL && get->key[0] != '\0' &&
-      qfs_past_may_lack(get->c, get->op->request->moment, dir)) {
-    qfs_op_finish(get->c, get->op, QFS_IO);
-    return;
-  }
-  get->answers[get->n_answers++] = version;
-  if (!get->is_deciding)
-    run(get);
+/* FALSE: the search has ended. */
+static gboolean search_goes_on(QfsCoordinator *c, Search *search, QfsStatus status) {
+  status = unless_ended(c, search->op, status);
+  if (status != QFS_OK)
+    search_end(c, search, status, NULL);
+  return status == QFS_OK;
 }
 
-static void past_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
-  QfsOp *op = data;
-  if (goes_on(c, op, status))
-    found(op->extra, qfs_record_exists(record) ? as_it_was(record) : NULL);
-  qfs_op_unref(c, op);
+static void found_past(QfsCoordinator *c, Search *search, const QfsRecord *past) {
+  g_autoptr(QfsRecord) version = as_it_was(past);
+  search_end(c, search, QFS_OK, version);
+}
+
+static void found_none(QfsCoordinator *c, Search *search) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(search->key, &dir_len, &name);
+  g_autofree char *dir = g_strndup(search->key, dir_len);
+  const gboolean may_lack =
+      search->key[0] != '\0' && qfs_past_may_lack(c, search->op->request->moment, dir);
+  search_end(c, search, may_lack ? QFS_IO : QFS_OK, NULL);
+}
+
+static void past_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer search) {
+  if (!search_goes_on(c, search, status))
+    return;
+  if (qfs_record_exists(record))
+    found_past(c, search, record);
+  else
+    found_none(c, search);
 }
 
 static void past_found(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
                        gpointer data) {
-  QfsOp *op = data;
-  Get *get = op->extra;
-  if (goes_on(c, op, status)) {
-    const QfsRecord *first = records->len > 0 ? records->pdata[0] : NULL;
-    g_autofree char *key = first != NULL ? qfs_past_key_living(first->key, NULL) : NULL;
-    if (g_strcmp0(key, get->key) == 0 && was_born(first, op->request->moment))
-      qfs_fetch(c, first->key, past_fetched, qfs_op_ref(op));
-    else
-      found(get, NULL);
-  }
-  qfs_op_unref(c, op);
+  Search *search = data;
+  if (!search_goes_on(c, search, status))
+    return;
+  const QfsRecord *first = records->len > 0 ? records->pdata[0] : NULL;
+  g_autofree char *key = first != NULL ? qfs_past_key_living(first->key, NULL) : NULL;
+  if (g_strcmp0(key, search->key) == 0 && was_born(first, search->op->request->moment))
+    qfs_fetch(c, first->key, past_fetched, search);
+  else
+    found_none(c, search);
 }
 
 static void living_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
-  QfsOp *op = data;
-  Get *get = op->extra;
-  if (goes_on(c, op, status)) {
-    if (qfs_record_exists(record) && was_born(record, op->request->moment))
-      found(get, qfs_record_ref(record));
-    else
-      list_past(c, op, get->key, op->request->moment - 1, 1, past_found);
-  }
-  qfs_op_unref(c, op);
+  Search *search = data;
+  if (!search_goes_on(c, search, status))
+    return;
+  const guint64 moment = search->op->request->moment;
+  if (qfs_record_exists(record) && was_born(record, moment))
+    search_end(c, search, QFS_OK, record);
+  else
+    list_past(c, search->op, search->key, moment - 1, 1, past_found, search);
 }
 
 static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
-  QfsOp *op = data;
-  Get *get = op->extra;
-  if (goes_on(c, op, status)) {
-    if (qfs_record_exists(record) && was_born(record, op->request->moment))
-      found(get, as_it_was(record));
-    else
-      qfs_fetch(c, get->key, living_fetched, qfs_op_ref(op));
-  }
-  qfs_op_unref(c, op);
+  Search *search = data;
+  if (!search_goes_on(c, search, status))
+    return;
+  if (qfs_record_exists(record) && was_born(record, search->op->request->moment))
+    found_past(c, search, record);
+  else
+    qfs_fetch(c, search->key, living_fetched, search);
 }
 
 /* A past version that was shown before needs no listing. Any one of the key will do that spans the
  * moment (H3). */
-static void look_for_key(Get *get) {
-  const QfsRequest *request = get->op->request;
-  const QfsRecord *shown = request->record;
-  if (shown != NULL && shown->seq >= request->moment && strcmp(shown->key, get->key) == 0) {
-    g_autofree char *past_key = qfs_past_key(get->key, shown->seq);
-    qfs_fetch(get->c, past_key, shown_fetched, qfs_op_ref(get->op));
+static void fetch_then(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
+                       gpointer data) {
+  Search *search = g_new(Search, 1);
+  *search = (Search){op, g_strdup(key), done, data};
+  if (!search_goes_on(c, search, QFS_OK))
+    return;
+  const QfsRecord *shown = op->request->record;
+  if (shown != NULL && shown->seq >= op->request->moment && strcmp(shown->key, key) == 0) {
+    g_autofree char *past_key = qfs_past_key(key, shown->seq);
+    qfs_fetch(c, past_key, shown_fetched, search);
   } else {
-    qfs_fetch(get->c, get->key, living_fetched, qfs_op_ref(get->op));
+    qfs_fetch(c, key, living_fetched, search);
   }
-}
-
-static gboolean ask_key(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
-  Get *get = (Get *)txn;
-  g_assert(n == 1 && get->n_asked < G_N_ELEMENTS(get->answers));
-  if (get->n_asked == get->n_answers) {
-    g_free(get->key);
-    get->key = g_strdup(keys[0]);
-    look_for_key(get);
-  }
-  *out = get->answers[get->n_asked++];
-  return get->n_asked <= get->n_answers;
-}
-
-static void get_free(gpointer data) {
-  Get *get = data;
-  while (get->n_answers > 0)
-    qfs_record_unref(get->answers[--get->n_answers]);
-  qfs_txn_reset(&get->txn, NULL);
-  g_free(get->key);
-  g_free(get);
 }
 
 void qfs_op_get_past(QfsCoordinator *c, QfsRequest *request) {
-  static const QfsTxnOps questions = {.get = ask_key, .has_past = TRUE};
-  Get *get = g_new(Get, 1);
-  *get = (Get){.txn.ops = &questions, .c = c};
-  QfsOp *op = get->op = begin(c, request, get, get_free);
-  if (op->request != NULL)
-    run(get);
-  qfs_op_unref(c, op);
+  qfs_op_get_then(c, request, fetch_then);
 }
 
 /* ---- LIST ---- */
@@ -199,8 +155,16 @@ typedef struct {
 
 static void list_living(QfsCoordinator *c, QfsOp *op);
 
+/* FALSE: the op is answered. */
+static gboolean goes_on(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
+  status = unless_ended(c, op, status);
+  if (status != QFS_OK && op->request != NULL)
+    qfs_op_finish(c, op, status);
+  return status == QFS_OK;
+}
+
 static void add(List *list, QfsRecord *record) {
-  g_tree_replace(list->entries, (gpointer)name_of(record->key), record);
+  g_tree_replace(list->entries, (gpointer)qfs_key_name(record->key), record);
 }
 
 static gboolean is_behind_cut(const List *list, const char *name) {
@@ -236,14 +200,14 @@ static gboolean add_past(List *list, const GPtrArray *records, guint64 moment, g
     g_autofree char *key = qfs_past_key_living(past->key, &until);
     if (key == NULL || until < moment || !was_born(past, moment))
       continue;
-    if (is_behind_cut(list, name_of(key)))
+    if (is_behind_cut(list, qfs_key_name(key)))
       return TRUE;
-    if (g_tree_lookup(list->entries, name_of(key)) != NULL)
+    if (g_tree_lookup(list->entries, qfs_key_name(key)) != NULL)
       continue;
     add(list, as_it_was(past));
     if (++*n_added == list->limit) {
       g_free(list->cut);
-      list->cut = g_strdup(name_of(key));
+      list->cut = g_strdup(qfs_key_name(key));
       return TRUE;
     }
   }
@@ -260,10 +224,10 @@ static void past_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records,
     g_autofree char *key = last != NULL ? qfs_past_key_living(last->key, &until) : NULL;
     qfs_op_goes_on(c, op);
     if (add_past(list, records, op->request->moment, &op->tries) || key == NULL ||
-        is_behind_cut(list, name_of(key)))
+        is_behind_cut(list, qfs_key_name(key)))
       end_page(c, op);
     else
-      list_past(c, op, key, until, PAST_PAGE, past_listed);
+      list_past(c, op, key, until, PAST_PAGE, past_listed, qfs_op_ref(op));
   }
   qfs_op_unref(c, op);
 }
@@ -277,11 +241,12 @@ static void living_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *record
       if (was_born(records->pdata[i], op->request->moment))
         add(list, qfs_record_ref(records->pdata[i]));
     if (more)
-      list->cut = g_strdup(name_of(((const QfsRecord *)records->pdata[records->len - 1])->key));
+      list->cut =
+          g_strdup(qfs_key_name(((const QfsRecord *)records->pdata[records->len - 1])->key));
     /* The root's own versions have the empty name, and so are passed over. */
     g_autofree char *key = qfs_key_join(op->request->key, list->after != NULL ? list->after : "");
     op->tries = 0;
-    list_past(c, op, key, G_MAXUINT64, PAST_PAGE, past_listed);
+    list_past(c, op, key, G_MAXUINT64, PAST_PAGE, past_listed, qfs_op_ref(op));
   }
   qfs_op_unref(c, op);
 }
@@ -308,8 +273,11 @@ void qfs_op_list_past(QfsCoordinator *c, QfsRequest *request) {
   *list = (List){.after = g_strdup(request->after),
                  .entries = g_tree_new_full(by_name, NULL, NULL, (GDestroyNotify)qfs_record_unref),
                  .limit = request->limit != 0 ? request->limit : 512};
-  QfsOp *op = begin(c, request, list, list_free);
-  if (op->request != NULL)
+  QfsOp *op = qfs_op_ref(qfs_op_new(c, request, NULL));
+  op->extra = list;
+  op->extra_free = list_free;
+  qfs_wake_at(c, op->deadline_us);
+  if (goes_on(c, op, QFS_OK))
     list_living(c, op);
   qfs_op_unref(c, op);
 }

@@ -85,10 +85,7 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
     if (op->space.again_us != 0) /* by fresh figures */
       QFS_ANNOUNCE(space_lacks, c);
-    const gboolean may_give_way =
-        op->space.again_us == 0 &&
-        (qfs_past_newest(c) != 0 || c->past.sweep.has_garbage || c->past.sweep.objects.length > 0 ||
-         c->past.sweep.of_objects != NULL);
+    const gboolean may_give_way = op->space.again_us == 0 && qfs_past_has_room(c);
     op->space.is_last = !may_give_way && !qfs_space_may_come(c, op->began_us);
     op->space.again_us = now_us + LOOK_US;
     for (; nodes != 0; nodes &= nodes - 1) {

@@ -14,6 +14,14 @@ guint64 qfs_past_newest(const QfsCoordinator *c) {
   return start;
 }
 
+gboolean qfs_past_has_suspects(const QfsCoordinator *c) {
+  return c->past.sweep.objects.length > 0 || c->past.sweep.of_objects != NULL;
+}
+
+gboolean qfs_past_has_room(const QfsCoordinator *c) {
+  return qfs_past_newest(c) != 0 || c->past.sweep.has_garbage || qfs_past_has_suspects(c);
+}
+
 gboolean qfs_past_use(QfsCoordinator *c, guint64 position) {
   for (guint i = c->past.moments->len; i-- > 0;) {
     QfsKeptMoment *kept = c->past.moments->pdata[i];

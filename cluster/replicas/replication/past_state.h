@@ -83,6 +83,10 @@ typedef struct {
 
 /* H4. The position of the newest moment; 0: there is none. */
 guint64 qfs_past_newest(const QfsCoordinator *c);
+/* Are there objects whose chunks a sweep may still give back? */
+gboolean qfs_past_has_suspects(const QfsCoordinator *c);
+/* May the past have room to give to a write? */
+gboolean qfs_past_has_room(const QfsCoordinator *c);
 /* Somebody reads the moment at this position. FALSE: there is none, or no more. */
 gboolean qfs_past_use(QfsCoordinator *c, guint64 position);
 

@@ -10,6 +10,7 @@ typedef struct {
   QfsTxn txn; /* first: the rule's pointer is one to this */
   QfsCoordinator *c;
   QfsOp *op;
+  QfsFetchThen fetch_then; /* NULL: it reads the present */
   QfsRecord *answers[2];
   guint n_answers;
   guint n_asked; /* in this run of the rule */
@@ -25,7 +26,7 @@ static void run(Get *get) {
   get->is_deciding = FALSE;
   if (get->n_asked > get->n_answers)
     return;
-  if (get->txn.record != NULL)
+  if (get->txn.record != NULL && get->fetch_then == NULL)
     qfs_directory_note(get->c, get->txn.record);
   qfs_txn_fill_in(&get->txn, get->op->request);
   qfs_op_finish(get->c, get->op, get->txn.status);
@@ -37,7 +38,8 @@ static void forget_answers(Get *get) {
 }
 
 static guint64 name_counter(const Get *get) {
-  return qfs_key_counter(get->c, qfs_key_hash(get->op->request->key));
+  return get->fetch_then != NULL ? 0 /* a moment does not change */
+                                 : qfs_key_counter(get->c, qfs_key_hash(get->op->request->key));
 }
 
 static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
@@ -65,7 +67,10 @@ static gboolean ask_key(QfsTxn *txn, const char *const *keys, guint n, const Qfs
   if (get->n_asked == get->n_answers) {
     if (get->n_answers > 0)
       get->counter = name_counter(get);
-    qfs_fetch(get->c, keys[0], fetched, qfs_op_ref(get->op));
+    if (get->fetch_then != NULL)
+      get->fetch_then(get->c, get->op, keys[0], fetched, qfs_op_ref(get->op));
+    else
+      qfs_fetch(get->c, keys[0], fetched, qfs_op_ref(get->op));
   }
   return next_answer(get, out);
 }
@@ -84,14 +89,24 @@ static void get_free(gpointer data) {
   g_free(get);
 }
 
-void qfs_op_get(QfsCoordinator *c, QfsRequest *request) {
-  static const QfsTxnOps questions = {.get = ask_key, .numbered = ask_numbered};
+static void start(QfsCoordinator *c, QfsRequest *request, const QfsTxnOps *questions,
+                  QfsFetchThen fetch_then) {
   QfsOp *op = qfs_op_ref(qfs_op_new(c, request, NULL));
   Get *get = op->extra = g_new(Get, 1);
-  *get = (Get){.txn.ops = &questions, .c = c, .op = op};
+  *get = (Get){.txn.ops = questions, .c = c, .op = op, .fetch_then = fetch_then};
   op->extra_free = get_free;
-  c->stat.gets++;
   qfs_wake_at(c, op->deadline_us);
   run(get);
   qfs_op_unref(c, op);
+}
+
+void qfs_op_get(QfsCoordinator *c, QfsRequest *request) {
+  static const QfsTxnOps questions = {.get = ask_key, .numbered = ask_numbered};
+  c->stat.gets++;
+  start(c, request, &questions, NULL);
+}
+
+void qfs_op_get_then(QfsCoordinator *c, QfsRequest *request, QfsFetchThen fetch) {
+  static const QfsTxnOps questions = {.get = ask_key, .has_past = TRUE};
+  start(c, request, &questions, fetch);
 }

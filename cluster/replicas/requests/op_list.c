@@ -334,26 +334,3 @@ void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsLi
                     gpointer data) {
   list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, done, data);
 }
-
-/* ---- is a directory empty? ---- */
-
-typedef struct {
-  QfsEmptyDone done;
-  gpointer data;
-} Empty;
-
-static void first_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
-                         gpointer data) {
-  Empty *empty = data;
-  empty->done(c, status, status == QFS_OK && entries->len == 0, empty->data);
-  g_free(empty);
-}
-
-void qfs_list_is_empty(QfsCoordinator *c, QfsOp *op, guint64 dir, QfsEmptyDone done,
-                       gpointer data) {
-  g_autofree char *text = qfs_dir_text(dir);
-  Empty *empty = g_new(Empty, 1);
-  empty->done = done;
-  empty->data = data;
-  list_page(c, op, text, NULL, 16, LIST_NAMES, first_listed, empty);
-}

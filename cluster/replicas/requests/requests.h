@@ -4,11 +4,16 @@
  */
 #pragma once
 
+#include "cluster/replicas/replication/key_state.h"
 #include "cluster/replicas/replication/op.h"
 
 G_BEGIN_DECLS
 
 void qfs_op_get(QfsCoordinator *c, QfsRequest *request);
+/* The same at request->moment. `fetch` finds the version that a key had then; `op` waits for it. */
+typedef void (*QfsFetchThen)(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
+                             gpointer data);
+void qfs_op_get_then(QfsCoordinator *c, QfsRequest *request, QfsFetchThen fetch);
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_seek(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_list(QfsCoordinator *c, QfsRequest *request);
@@ -37,8 +42,5 @@ void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsLi
 /* Records of the file of this number, without tails: itself and its LINKs. `more`: nodes that might
  * have another one, or a newer version, did not answer. */
 void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data);
-/* Is anything in the directory of this number? `op` waits for the answer. */
-typedef void (*QfsEmptyDone)(QfsCoordinator *c, QfsStatus status, gboolean empty, gpointer data);
-void qfs_list_is_empty(QfsCoordinator *c, QfsOp *op, guint64 dir, QfsEmptyDone done, gpointer data);
 
 G_END_DECLS

@@ -131,11 +131,11 @@ static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const Q
   return answer->is_known || stop(t);
 }
 
-static void directory_listed(QfsCoordinator *c, QfsStatus status, gboolean is_empty,
+static void directory_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
                              gpointer data) {
   Answer *answer = awaited_answer(data);
   answer->is_known = status == QFS_OK;
-  answer->is_empty = is_empty;
+  answer->is_empty = status == QFS_OK && entries->len == 0;
   read_ended(c, data, status);
 }
 
@@ -145,7 +145,8 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
   if (!answer->is_known) {
     if (!qfs_claim_removing(t->c, &t->claims, number))
       return wait_for_claim(t);
-    qfs_list_is_empty(t->c, t->op, number, directory_listed, qfs_op_ref(t->op));
+    g_autofree char *dir = qfs_dir_text(number);
+    qfs_list_names(t->c, t->op, dir, NULL, 16, directory_listed, qfs_op_ref(t->op));
   }
   *out = answer->is_empty;
   return answer->is_known || stop(t);
