@@ -67,6 +67,25 @@ static void test_write_after(void) {
   hand_free(hand);
 }
 
+static void test_another_part(void) {
+  /* Node 4 has acknowledged its part of a batch, the new name. Then it takes the old name over from
+   * node 3: it has to get that part, too. */
+  Hand *hand = hand_new(5, 3);
+  g_autofree char *from = hand_key_with_next(hand, "from", NODES(1, 2, 3), 3, 4);
+  g_autofree char *to = hand_key(hand, "to", NODES(1, 4, 5));
+  g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(5));
+  hand_lose(hand, 3, HAND_TYPE(COMMIT));
+  g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
+  hand_run(hand, 10000);
+  g_assert_nonnull(hand_row(hand, 4, to));
+  g_assert_null(hand_row(hand, 4, from));
+  hand_take_away(hand, 3);
+  hand_settle(hand, NODES(1, 2, 4, 5));
+  g_assert_nonnull(hand_row(hand, 4, from));
+  hand_free(hand);
+}
+
 static void test_told_again(void) {
   /* A round of settling begins when all have their part of the batch. Then node 4 takes over from
    * node 3, which has not answered: the intent stays until it, too, has its part. */
@@ -495,6 +514,7 @@ void directed_batches_add(void) {
   g_test_add_func("/batches/a-copy-of-a-value-waits-for-its-chunks", test_copied_value);
   g_test_add_func("/batches/staged-under-one-key-and-published-under-another", test_staged);
   g_test_add_func("/batches/a-copy-of-a-part-waits-for-the-intent", test_copied);
+  g_test_add_func("/batches/a-new-holder-gets-another-part", test_another_part);
   g_test_add_func("/batches/intents-stay-until-new-holders-have-their-part", test_told_again);
   g_test_add_func("/batches/who-returns-keeps-the-intent", test_kept);
 }

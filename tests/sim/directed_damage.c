@@ -161,6 +161,27 @@ static void test_record_that_returns(void) {
   hand_free(hand);
 }
 
+static void test_chunk_that_returns(void) {
+  /* The same of a chunk. The third holder is back, but has not caught up when the new disk is
+   * filled. */
+  Hand *hand = hand_new(5, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
+  g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(5));
+  hand_take_away(hand, 3);
+  hand_take_away(hand, 2);
+  mem_disk_erase(hand->node[2].disk);
+  rot_chunk(hand, 1);
+  hand_lose(hand, 3, HAND_TYPE(SCAN_RECORDS));
+  hand->away = 0;
+  hand_run_until(hand, has_joined, GUINT_TO_POINTER(2));
+  g_assert_false(has_joined(hand, GUINT_TO_POINTER(3)));
+  g_assert_cmpuint(bad_chunks(hand, 1) + bad_chunks(hand, 2), ==, 0);
+  hand_assert_value(hand, key, value);
+  hand_free(hand);
+}
+
 static void test_stand_in(void) {
   /* A holder is away while its key is written, and returns; by then the row has rotted at the other
    * one. The node that held the key meanwhile has the newest version. */
@@ -300,6 +321,7 @@ void directed_damage_add(void) {
   g_test_add_func("/damage/write-lost-at-most-holders", test_lost_write);
   g_test_add_func("/damage/scrub-that-is-overdue", test_overdue_scrub);
   g_test_add_func("/damage/record-that-returns-with-its-node", test_record_that_returns);
+  g_test_add_func("/damage/chunk-that-returns-with-its-node", test_chunk_that_returns);
   g_test_add_func("/damage/newest-copy-at-who-stood-in", test_stand_in);
   g_test_add_func("/damage/only-copy-at-who-returns", test_returning_holder);
   g_test_add_func("/damage/unacknowledged-copy-at-who-returns", test_unacknowledged);
