@@ -78,6 +78,7 @@ typedef struct {
   guint64 sent[QFS_MESSAGE_TYPES], received[QFS_MESSAGE_TYPES];
   guint64 tombstones_collected;
   guint64 chunks_reclaimed; /* chunk rows that no record had */
+  guint64 node_reads;       /* direct reads of replicas, which are no messages */
   guint64 hedged;           /* direct reads that were sent to another node because one was late */
   guint64 written_back; /* versions that a read found at too few nodes and wrote to a majority */
   guint64 bad_records, bad_chunks; /* rows that did not match their checksum */

@@ -143,7 +143,7 @@ struct QfsCoordinator {
   struct {
     GQueue asks; /* QfsAsk by id */
     guint64 next_ask;
-    guint64 started, ticked; /* how many were begun: by now, and by the last tick */
+    guint64 ticked; /* stat.node_reads at the last tick */
   } reads;
 
   struct {

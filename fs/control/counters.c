@@ -14,6 +14,7 @@ const ControlCounter control_counters[] = {
     {OF(timed_out), "timed_out", NULL, "timeouts_total", "", "Changes whose outcome is unknown."},
     {OF(refused), "refused", NULL, "refused_total", "",
      "Changes that were refused for lack of a quorum, without effect."},
+    {OF(node_reads), NULL, NULL, "node_reads_total", "", "Direct reads of the nodes' replicas."},
     {OF(hedged), NULL, NULL, "hedged_reads_total", "",
      "Reads that another node was asked as well, because one was late."},
     {OF(bad_records), "bad_records", "bad records found", "bad_rows_total", "{kind=\"record\"}",

@@ -129,7 +129,7 @@ class Passthrough(Mounted):
         flags = run("pkg-config", "--cflags", "--libs", "fuse3").split()
         run("cc", "-O2", "-o", self.path("passthrough_ll"), EXAMPLE, *flags)
         os.makedirs(self.path("source"))
-        self.mounted(self.path("passthrough_ll"), "-f", "-o", "source=" + self.path("source"), self.path("mnt"))
+        self.mounted(self.path("passthrough_ll"), "-f", "-o", "allow_other,source=" + self.path("source"), self.path("mnt"))
         self.values()
 
 

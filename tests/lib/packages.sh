@@ -105,6 +105,10 @@ etcdctl etcd-client
 glusterd glusterfs-server
 gnuplot gnuplot-nox
 ip iproute2
+git git
+make make
+rsync rsync
+pg_createcluster postgresql
 python3 python3
 END
   while IFS='|' read -r module package; do

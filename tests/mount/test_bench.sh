@@ -34,5 +34,9 @@ has "$output" "no such case" "with the reason"
 output=$(bench scale.py --part keys --keys 100 --keys 300 --rounds 1)
 is $? 0 "what growth costs is measured, too: $(tail -n 1 <<<"$output")"
 has "$output" "300 keys" "for the numbers of keys that were asked for"
+chmod 755 "$work"
+output=$(bench usual.py --files 20 --rounds 1 --only copy --only commit --only updates --peer ext4)
+is $? 0 "usual work is measured: $(tail -n 1 <<<"$output")"
+is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 "with the requests and the steps of nodes that a change takes"
 passes "nothing stays mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
 finish

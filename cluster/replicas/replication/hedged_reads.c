@@ -128,7 +128,7 @@ static void send_read(QfsCoordinator *c, QfsAsk *ask, guint node, gint64 now_us)
     c->peer[node].unread_since_us = now_us;
   ask->open |= QFS_NODE_BIT(node);
   ask->sent_us = now_us;
-  c->reads.started++;
+  c->stat.node_reads++;
   c->env->read(c->env, read);
 }
 
@@ -324,9 +324,9 @@ void qfs_reads_tick(QfsCoordinator *c, gint64 now_us) {
   for (QfsAsk *ask = first_due(c, now_us); ask != NULL; ask = first_due(c, now_us))
     ask_more(c, ask, now_us);
   /* While there are reads the timer stays set, so that a read need not set it. */
-  if (c->reads.started != c->reads.ticked)
+  if (c->stat.node_reads != c->reads.ticked)
     qfs_wake_at(c, now_us + LATE_US);
-  c->reads.ticked = c->reads.started;
+  c->reads.ticked = c->stat.node_reads;
 }
 
 void qfs_reads_clear(QfsCoordinator *c) {
