@@ -156,7 +156,7 @@ def counters(peer):
 
 
 def measure(given, task, peer, counts):
-    """Microseconds of one operation; with `counts` also its requests and steps. Nothing is removed: that would be the next task's load."""
+    """Microseconds of one operation; with `counts` also its requests and steps."""
     place = tempfile.mkdtemp(dir=peer.mount or peer.files)
     with task.task(given, place) as (work, operations):
         before = counters(peer) if counts else []
@@ -164,6 +164,9 @@ def measure(given, task, peer, counts):
         work()
         took = time.monotonic() - began
         after = counters(peer) if counts else []
+    # It keeps a descriptor for each file. Elsewhere the files stay: their removal would be the next task's load.
+    if isinstance(peer, peers.Passthrough):
+        shutil.rmtree(place)
     return 1e6 * took / operations, [(b - a) / operations for a, b in zip(before, after)]
 
 
