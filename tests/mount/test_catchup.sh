@@ -53,7 +53,7 @@ declare -A messages_of
 for stored in ${CATCHUP_STORES:-1000 100000}; do
   store=$work/store-$stored
   diag "$stored keys: loaded $("$load" "$store" 5 3 "$stored")"
-  mount_store || exit 1
+  mount_store history=0 || exit 1 # an automatic moment is a record, which a node that is down misses
   mkdir "$mnt/missed"
   missed=$(dir_of missed)
   within 300 is_settled

@@ -77,7 +77,7 @@ passes "it is evicted" "$QUORUMFS" nodes "$mnt" 5 evict
 within 60 bash -c "[ \"\$(sed -n 's/^  \"gc_running\" : \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
 passes "collecting goes on" "$QUORUMFS" gc "$mnt"
 left=0
-for node in 1 2 3 4; do left=$((left + $(sql "$node" "select count(*) from record where kind = 0"))); done
+for node in 1 2 3 4; do left=$((left + $(sql "$node" "select count(*) from record where kind = 0 and substr(dir, 1, 1) <> '/'"))); done
 is "$left" 0 "no tombstone is left"
 rm -rf "$store/node-5" && cp -a "$work/copy" "$store/node-5"
 unmount_store

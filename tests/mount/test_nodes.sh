@@ -3,7 +3,7 @@
 # and nothing stale is read; whoever returns catches up, and in the end all owners hold the same.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store || exit 1
+mount_store history=0 || exit 1 # else a node that is away may be behind by past versions, too
 keys=60
 
 export keys
