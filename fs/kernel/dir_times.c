@@ -29,6 +29,12 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
+/* Another host may have stored later times meanwhile. A time in the future that this host knows is
+ * not such a time: its own change came after it (foreign.c). */
+static gboolean may_be_overtaken(const QfsFs *fs, const QfsInode *dir) {
+  return fs->is_shared && (dir->record == NULL || dir->record->attr.mtime_ns <= dir->times_ns);
+}
+
 /* A directory stays in the queue until its turn, so that a second caller finds it there. */
 void qfs_fs_store_dir_times(QfsFs *fs) {
   g_mutex_lock(&fs->lock);
@@ -49,7 +55,7 @@ void qfs_fs_store_dir_times(QfsFs *fs) {
     *times = (DirTimes){fs, dir, dir->times_ns, fs->generation};
     QfsRequest *request = qfs_inode_setattr_locked(dir, dir_times_stored, times);
     request->mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
-    request->flags = QFS_SETATTR_IMPLIED | (fs->is_shared ? QFS_SETATTR_LATER_WINS : 0);
+    request->flags = QFS_SETATTR_IMPLIED | (may_be_overtaken(fs, dir) ? QFS_SETATTR_LATER_WINS : 0);
     request->attr.mtime_ns = request->attr.ctime_ns = dir->times_ns;
     dir->mutations++;
     g_mutex_unlock(&fs->lock);

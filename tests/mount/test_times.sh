@@ -50,6 +50,14 @@ utime "$mnt/changed" 0 7000000000000000000
 mkdir "$mnt/changed/more"
 is "$(python3 -c "import os; print(os.stat('$mnt/changed').st_mtime_ns < 7000000000000000000)")" True \
   "what is made in a directory sets its time, also from one in the future"
+utime "$mnt/changed" 0 7000000000000000000
+changed_ns=$(python3 -c "
+import os
+os.mkdir('$mnt/changed/last')
+print(os.stat('$mnt/changed').st_mtime_ns)
+os.chmod('$mnt/changed', 0o750)")
+within 30 is_stored
+is $? 0 "that time is stored, although a chmod follows"
 
 # relatime
 echo one >"$mnt/k"
