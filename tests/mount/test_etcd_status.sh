@@ -76,6 +76,17 @@ comes_to 0 "the cluster has 3 members, and this mount can use only the 1 in" "$w
 is "$(json '.warning // "" | contains("members")')" false "a mount that knows all is not warned"
 unmount_host lonely
 
+revision=$(etcd_ctl get none -w json | jq .header.revision)
+is_compacted() { etcd_ctl get none --rev="$revision" 2>&1 | grep -q "has been compacted"; }
+echo later >"$a/compacted"
+is_compacted
+is $? 1 "with compact=0 etcd keeps its old revisions"
+mount_host tidy prefix=/tidy,compact=1 || exit 1
+within 60 is_compacted
+is $? 0 "with compact=1 a mount removes them"
+unmount_host tidy
+etcd_ctl del --prefix /tidy/ >/dev/null
+
 fails_with 1 "long: File too large (a file stores 8 MiB at most, unless" "put of too much says why" \
   "$QUORUMFS" put "$small/long" - < <(head -c 20M /dev/urandom)
 fails_with 1 "File too large" "write(2) fails with EFBIG" \
