@@ -4,8 +4,16 @@
 page=fs/doc/backup.md
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 quorumfs mount -q -c --remove ~/kv || exit 1
-for title in "Get one file back" "Get a tree back" "Back up from a snapshot"; do play_section $page "$title"; done
+for title in "Get one file back" "Get a tree back"; do play_section $page "$title"; done
+setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b
+play_section $page "Back up from a snapshot"
 is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" "tar and rsync have the files"
+attributes() { (cd "$1/project" && stat -c '%a %Y' b && getfattr -d -m '^user.note|acl' b); }
+mkdir ~/kv/unpacked && tar --xattrs --acls --xattrs-include='*' -C ~/kv/unpacked -xf ~/kv.tar ./project
+has "$(attributes ~/kv)" 'user.note="kept"' "a file that came back has its attributes"
+is "$(attributes ~/kv/unpacked)" "$(attributes ~/kv)" "tar has them, with times and access lists"
+is "$(attributes ~/kv-mirror)" "$(attributes ~/kv)" "and so has rsync"
+rm -r ~/kv/unpacked
 
 eval "$(sed -n '/^from_snapshot() (/,/^)/p' $page)"
 passes "a backup that fails says so" not from_snapshot false
