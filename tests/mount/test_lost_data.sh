@@ -69,12 +69,15 @@ has "$("$QUORUMFS" scrub "$mnt")" "and $((films - 3)) more" "a scrub finds all c
 lost_names() { "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'; }
 is "$(lost_names)" "$(cd "$mnt" && LC_ALL=C ls -d many/* | LC_ALL=C sort | xargs)" "status --json names all"
 is "$(grep -c 'many/film[0-9]*: no good copy' "$work/log")" "$films" "and the log each once"
+mkdir "$mnt/.quorumfs/snapshots/damaged" # it keeps the damaged rows, as an automatic moment would
 passes "most are deleted" bash -c "rm '$mnt'/many/film?*[0-9]"
 cp "$work/big" "$mnt/many/film1"
 only_left() { [ "$(lost_names)" = "$(echo many/film{2..9})" ]; }
 passes "they are told no more, nor is one that was written anew" within 20 only_left
 rm -r "$mnt/many"
 passes "nor are the others" within 20 is_healthy
+fails_with 1 "Input/output error" "the snapshot has no wrong bytes" cat "$mnt/.quorumfs/snapshots/damaged/many/film2"
+has "$("$QUORUMFS" scrub "$mnt")" "without a good copy in past versions of files" "and a scrub tells of it"
 scrubbed=$(status_number scrubbed_ms)
 
 unmount_store

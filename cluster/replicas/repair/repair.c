@@ -411,7 +411,8 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
                      const GQueue *repairs) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (repair->lost && file_of(repair) != NULL &&
+    /* A past version is no file that anybody could restore or delete. */
+    if (repair->lost && file_of(repair) != NULL && !qfs_key_is_past(file_of(repair)) &&
         g_hash_table_add(seen, (gpointer)file_of(repair)))
       g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
   }

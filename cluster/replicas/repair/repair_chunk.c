@@ -109,11 +109,15 @@ static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   QfsRepair *repair = work->repair;
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
   work->failed = work->failed || !ok;
-  for (guint i = 0; ok && repair->file == NULL && i < reply->records->len; i++) {
+  for (guint i = 0; ok && i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
+    if (repair->file != NULL && !qfs_key_is_past(repair->file)) /* a living file goes first */
+      break;
     if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
-        qfs_record_owns(record, repair->chunk.version)) /* others' may be leftovers */
+        qfs_record_owns(record, repair->chunk.version)) { /* others' may be leftovers */
+      g_free(repair->file);
       repair->file = g_strdup(record->key);
+    }
   }
   if (--work->left > 0)
     return;

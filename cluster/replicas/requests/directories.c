@@ -187,7 +187,10 @@ static const char *place_of(guint64 number, gconstpointer places) {
 }
 
 char *qfs_key_path(const QfsCoordinator *c, const char *key) {
-  return qfs_key_spell(key, place_of, c->directories.places);
+  g_autofree char *living = qfs_key_is_past(key) ? qfs_past_key_living(key, NULL) : NULL;
+  g_autofree char *path =
+      qfs_key_spell(living != NULL ? living : key, place_of, c->directories.places);
+  return g_strconcat(living != NULL ? "a past version of " : "", path, NULL);
 }
 
 typedef struct {
