@@ -192,5 +192,8 @@ done
 follows "$b"
 down "$b"
 mount_host one timeout=60000 && mount_host two timeout=60000 || exit 1
+echo short >"$a/first" && ln "$a/first" "$a/second" && copy -q "$a" "$work/one"
+rm "$a/second" && random_bytes 70000 >"$a/second"
+is "$(copy -q "$a" "$work/one" && cmp "$a/second" "$work/two/second" 2>&1)" "" "a long value replaces a hard link in etcd"
 follows "$work/one" "$work/two"
 finish

@@ -196,6 +196,9 @@ static gboolean show(Change *change) {
   if (call->request != NULL) {
     if (!etcd_call_may_show(call, change->transaction.revision))
       return FALSE;
+    /* The importer clears the name and asks again, or discards its pieces itself. */
+    if (decision->status == QFS_EXISTS && (call->request->flags & QFS_WRITE_IMPORT))
+      change->staged = (QfsObjectId){0};
     pin_if_kept(call, decision->record);
     pin_if_kept(call, decision->replaced);
     qfs_txn_fill_in(decision, call->request);
