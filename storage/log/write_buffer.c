@@ -482,8 +482,7 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
   look_for_space(self);
   everything =
-      everything || (self->is_tight &&
-                     qfs_connection_file_size(qfs_connection(self->tables), "replica.db-wal") > 0);
+      everything || (self->is_tight && qfs_connection_has_log(qfs_connection(self->tables)));
   const gboolean due =
       everything || qfs_redo_size(self->redo) >= self->due || self->data_bytes >= self->data_due;
   if (!due || flush(self, &local))

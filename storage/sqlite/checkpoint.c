@@ -13,7 +13,8 @@
  *
  * If somebody else takes the disk's last byte, deletes still find space, and give back some: a log
  * that was emptied keeps LOG_KEPT_BYTES, and the file has space for what is in the log, and
- * FILE_SPARE_PAGES more. So the log can always be emptied.
+ * FILE_SPARE_PAGES more. So the log can always be emptied. With little space on the disk a
+ * checkpoint lets go of neither for a moment: somebody else would take it.
  *
  * After each attempt the next is due when the log has grown by another step, so a reader that holds
  * its snapshot for long costs an attempt per step and not per call.
@@ -24,12 +25,14 @@
 #include "storage/sqlite/connection.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define LOG_SMALL_FRAMES 1024 /* 4 MiB of 4 KiB pages */
 #define LOG_TIGHT_FRAMES 32
 #define PAGE_BYTES 4096
 #define LOG_KEPT_BYTES (48 * (PAGE_BYTES + 24)) /* pages with their headers */
+#define LOG_HEADER_BYTES 32
 #define FILE_SPARE_PAGES 64
 #define FILE_STEP_BYTES (256 * 1024)
 #define LOG_LARGE_FRAMES 2048
@@ -82,6 +85,28 @@ static void keep_space(const QfsConnection *connection) {
   close(fd);
 }
 
+static _Thread_local gboolean keeps_space; /* this thread is in a checkpoint on a tight disk */
+
+/* A checkpoint cuts the file to its pages, and the log to nothing. A log that stays whole does no
+ * harm, for the file has all of it. Its beginning alone would undo later commits, so its header
+ * goes first (sqlite.org/fileformat2.html, 4.1). */
+int qfs_connection_ftruncate(int fd, off_t length) {
+  static const char no_header[LOG_HEADER_BYTES];
+  struct stat st;
+  if (!keeps_space)
+    return ftruncate(fd, length);
+  if (length > 0 || (fstat(fd, &st) == 0 && st.st_size <= LOG_KEPT_BYTES))
+    return 0;
+  const gboolean is_void =
+      pwrite(fd, no_header, sizeof no_header, 0) == sizeof no_header && fdatasync(fd) == 0;
+  return ftruncate(fd, is_void ? LOG_KEPT_BYTES : 0);
+}
+
+gboolean qfs_connection_has_log(const QfsConnection *connection) {
+  return connection->log_frames > 0 ||
+         qfs_connection_file_size(connection, "replica.db-wal") > LOG_KEPT_BYTES;
+}
+
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error) {
   int frames = -1, copied = -1;
   int mode = SQLITE_CHECKPOINT_PASSIVE;
@@ -108,7 +133,9 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   if (connection->watch != NULL)
     qfs_file_watch_begin(connection->watch);
   sqlite3_busy_timeout(connection->db, READERS_WAIT_MS);
+  keeps_space = connection->is_tight;
   int code = sqlite3_wal_checkpoint_v2(connection->db, "main", mode, &frames, &copied);
+  keeps_space = FALSE;
   sqlite3_busy_timeout(connection->db, WRITER_BUSY_MS);
   if (code == SQLITE_OK && everything)
     keep_space(connection);

@@ -269,6 +269,7 @@ void qfs_connection_configure(void) {
   sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
   if (vfs != NULL) {
     vfs->xSetSystemCall(vfs, "open", (sqlite3_syscall_ptr)open_for_sqlite);
+    vfs->xSetSystemCall(vfs, "ftruncate", (sqlite3_syscall_ptr)qfs_connection_ftruncate);
     vfs->xSetSystemCall(vfs, "write", (sqlite3_syscall_ptr)write_for_sqlite);
     vfs->xSetSystemCall(vfs, "pwrite", (sqlite3_syscall_ptr)pwrite_for_sqlite);
     vfs->xSetSystemCall(vfs, "pwrite64", (sqlite3_syscall_ptr)pwrite_for_sqlite);

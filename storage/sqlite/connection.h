@@ -189,6 +189,10 @@ gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok);
 
 /* checkpoint.c: see replica.h. */
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error);
+/* Would a checkpoint of everything move something, or give space back? */
+gboolean qfs_connection_has_log(const QfsConnection *connection);
+/* In the place of SQLite's own ftruncate(2). */
+int qfs_connection_ftruncate(int fd, off_t length);
 /* the log is kept much shorter from now on */
 void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight);
 /* Counts the log's frames from here on. */

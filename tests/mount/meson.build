@@ -44,6 +44,7 @@ mount_tests = {
   'replaced': 300,
   'full': 600,
   'full_disks': 600,
+  'full_past': 400,
   'full_start': 400,
   'rotten_index': 900,
   'remount': 300,
@@ -126,7 +127,7 @@ not_over_etcd = {
     'terminal'],
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
-    'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],
+    'full_past', 'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim'],
   'a store in etcd keeps no past; etcd_status tests that it says so': [

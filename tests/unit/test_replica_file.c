@@ -2,6 +2,9 @@
  */
 #include "replica_fixture.h"
 
+#include "storage/log/write_buffer.h"
+#include "storage/sqlite/connection.h"
+
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -430,6 +433,30 @@ static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(size_of(fixture, "replica.db-wal"), ==, 0);
 }
 
+/* On a tight disk a long log is cut to the space that it keeps. What stays of it brings no older
+ * version back. */
+static void cut_log_counts_no_more(Fixture *fixture, gconstpointer data) {
+  guint64 timestamp = 0;
+  fixture_close(fixture);
+  fixture->replica = qfs_tables_open(fixture->dir, 3, FALSE, FALSE, NULL);
+  write_much(fixture, 40, NULL, &timestamp);
+  const guint64 long_log = size_of(fixture, "replica.db-wal");
+  qfs_connection_set_tight(qfs_connection(fixture->replica), TRUE);
+  g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
+  g_assert_cmpuint(size_of(fixture, "replica.db-wal"), >, 0);
+  g_assert_cmpuint(size_of(fixture, "replica.db-wal"), <, long_log / 4);
+
+  g_autofree char *killed = g_build_filename(fixture->dir, "killed", NULL);
+  g_autofree char *copy = g_strdup_printf(
+      "cd '%s' && mkdir killed && cp replica.db replica.db-wal killed", fixture->dir);
+  g_assert_cmpint(system(copy), ==, 0);
+  g_autoptr(QfsReplica) again = qfs_sqlite_replica_open(killed, 3, FALSE, FALSE, NULL);
+  g_assert_nonnull(again);
+  g_assert_cmpuint(stats_of(again).records, ==, 20);
+  g_autoptr(QfsRecord) record = get(again, "k0");
+  g_assert_cmpuint(record->timestamp, ==, 21);
+}
+
 /* A reader that keeps its snapshot holds the log up; when it lets go, the log is short again. */
 static void reader_holds_log_up_for_a_while(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL);
@@ -544,6 +571,7 @@ int main(int argc, char **argv) {
   ADD("/storage/replica/damaged-pages-never-lie", damaged_pages_never_lie);
   ADD("/storage/replica/commits-survive-kill", survives_kill);
   ADD("/storage/replica/checkpoint-bounds-the-log", checkpoint_bounds_log);
+  ADD("/storage/replica/cut-log-counts-no-more", cut_log_counts_no_more);
   ADD("/storage/replica/reader-holds-the-log-up-for-a-while", reader_holds_log_up_for_a_while);
   ADD("/storage/replica/file-is-readable-by-people", file_is_readable_by_people);
   ADD("/storage/replica/readers-run-beside-the-writer", readers_run_beside_the_writer);

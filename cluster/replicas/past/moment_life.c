@@ -8,7 +8,8 @@
  *
  * Automatic moments end when a new one is kept (cluster/moments.h), or when room is short. They may
  * take as much of a disk as is still free there. Then the older half ends. When a write waits for
- * room, all of them end. One that is held ends only on request.
+ * room, all of them end. One that is held ends only on request. On a disk that is nearly full none is
+ * taken: there a delete is to make room.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -108,8 +109,16 @@ static void end_by_age(QfsCoordinator *c, const QfsKeptMoment *newest) {
 
 /* ---- room ---- */
 
-static gboolean is_room_short(const QfsCoordinator *c) {
+static gboolean is_a_disk_nearly_full(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  for (QfsNodeSet rest = qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1)
+    if (qfs_node_stats_are_nearly_full(&c->peer[__builtin_ctzll(rest) + 1].stats, files, replicas))
+      return TRUE;
+  return FALSE;
+}
+
+static gboolean is_room_short(const QfsCoordinator *c) {
+  const guint replicas = qfs_replicas(c);
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   if (c->config.size_max != 0 && qfs_quota_used(c) + c->past.history_room > c->config.size_max)
     return TRUE;
@@ -119,11 +128,10 @@ static gboolean is_room_short(const QfsCoordinator *c) {
     for (guint i = 1; i <= c->n_peers; i++)
       sharers += qfs_set_has(nodes, i) && c->peer[i].stats.disk == stats->disk;
     const guint64 taken = c->past.history_room * replicas * sharers / qfs_set_size(nodes);
-    if (qfs_node_stats_are_nearly_full(stats, files, replicas) ||
-        (stats->disk_total != 0 && taken > stats->disk_free + stats->reusable * sharers))
+    if (stats->disk_total != 0 && taken > stats->disk_free + stats->reusable * sharers)
       return TRUE;
   }
-  return FALSE;
+  return is_a_disk_nearly_full(c);
 }
 
 static gboolean is_making_room(const QfsCoordinator *c) {
@@ -178,7 +186,7 @@ static gboolean has_rows(const QfsCoordinator *c) {
 }
 
 static gboolean may_take_automatic(const QfsCoordinator *c) {
-  return !c->blocked && !qfs_has_lost(c) && c->past.gave_way_us == 0;
+  return !c->blocked && !qfs_has_lost(c) && c->past.gave_way_us == 0 && !is_a_disk_nearly_full(c);
 }
 
 void qfs_past_before_change(QfsCoordinator *c) {

@@ -136,7 +136,7 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
   message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_PAST_PREFIX);
   message->until = g_strdup(QFS_AFTER_ALL_PAST);
-  message->limit = ROWS_LIMIT;
+  message->limit = qfs_space_rows(c, ROWS_LIMIT);
   sweep->is_asking = TRUE;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
 }

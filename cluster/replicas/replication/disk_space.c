@@ -10,6 +10,7 @@
  * R3. A write fails with QFS_NO_SPACE by fresh figures only, and while garbage is being collected
  *     it waits, for half its time. Automatic moments end first, and while they give their room back
  *     that time begins again at each step.
+ * R4. A collector deletes only so many rows at once as the logs of the nodes have space for.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -18,6 +19,11 @@
 #define LOOK_US (50 * 1000)
 /* A node gives the room of discarded chunks back in its idle time, after it has answered. */
 #define GIVING_BACK_US (500 * 1000)
+
+/* What a deleted row may add to the logs of all nodes on one disk: some pages each. */
+#define ROW_LOG_BYTES (64 * 1024)
+/* So many fit into the space that each log keeps for itself (storage/sqlite/checkpoint.c). */
+#define ROWS_ALWAYS 6
 
 /* Nodes with space for the payload, and for `further` bytes. */
 static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 further) {
@@ -41,6 +47,17 @@ gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize p
     if (c->peer[i].stats.disk == full->stats.disk) /* whatever its figures of before say */
       nodes &= ~QFS_NODE_BIT(i);
   return qfs_peers_suffice(c, nodes);
+}
+
+/* R4. */
+guint qfs_space_rows(const QfsCoordinator *c, guint wanted) {
+  guint64 rows = wanted;
+  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
+    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+    if (stats->disk_total != 0)
+      rows = MIN(rows, ROWS_ALWAYS + stats->disk_free / ROW_LOG_BYTES);
+  }
+  return (guint)rows;
 }
 
 /* Holders that have no space and can't be replaced. */

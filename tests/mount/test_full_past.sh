@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Goal: another program takes the last byte of the disk, and each byte that becomes free. Deletes go on, although moments keep what
+# they delete. The collectors go on, too, and no node fails.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=5000
+disk=$work/disk
+mkdir "$disk"
+mount -t tmpfs -o size=60m none "$disk" 2>/dev/null || { skip "needs the right to mount a tmpfs"; finish; exit; }
+store=$disk/store
+snapshots=$mnt/.quorumfs/snapshots
+mount_store history_step=200 || exit 1
+
+# Each value has a page of its own, so that few changes fill the log.
+value=$(printf 'v%.0s' {1..3000})
+for ((i = 0; i < 900; i++)); do echo "$value" >"$mnt/k$i"; done
+mkdir "$snapshots/all"
+rm "$mnt"/k{0..299}
+
+python3 - "$disk/other" <<'END' &
+import os, sys, time
+other = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+while True:
+    try:
+        os.write(other, bytes(4096))
+    except OSError:
+        time.sleep(0.001)
+END
+taker=$!
+is_full() { [ "$(stat -f -c %a "$work/disk")" -eq 0 ]; }
+passes "another program fills the disk" within 20 is_full
+says_full() { ! echo x 2>/dev/null >"$mnt/refused" && "$QUORUMFS" status "$mnt" | grep -q "^CANNOT WRITE: the disks are full"; }
+passes "status says so" within 20 says_full
+
+passes "a snapshot of 300 deleted values can be ended" rmdir "$snapshots/all"
+passes "values can be deleted" rm "$mnt"/k{300..599}
+count_moments() { find "$mnt/.quorumfs/at" -mindepth 1 -maxdepth 1 -type d | wc -l; }
+for i in {600..899}; do
+  rm "$mnt/k$i" || break
+  [ $((i % 30)) -ne 0 ] || { sleep 0.25 && count_moments; }
+done >"$work/moments" 2>"$work/errors"
+is "$(cat "$work/errors")" "" "also slowly, while moments would be due"
+is "$(sort -u "$work/moments")" 0 "no moment is taken on a full disk"
+passes "gc runs" "$QUORUMFS" gc "$mnt"
+has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" 'SELECT count(*) FROM record')" -lt 10 ]; }
+passes "and leaves neither past versions nor tombstones" within 20 has_no_rows
+is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+
+kill "$taker"
+wait "$taker" 2>/dev/null
+rm "$disk/other"
+writes() { echo x 2>/dev/null >"$mnt/again"; }
+passes "with room again values can be written" within 60 writes
+has_moment() { [ "$(count_moments)" -gt 0 ]; }
+passes "and moments are taken" within 60 has_moment
+unmount_store
+umount "$disk"
+finish
