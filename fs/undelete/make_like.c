@@ -105,7 +105,9 @@ static int make_value(const QfsLike *like, const char *name) {
   const struct stat *st = &like->st;
   const gboolean has_mode = like->inherits_nothing && st->st_uid == geteuid() &&
                             st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
-  const int to = openat(like->to, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+  /* O_EXCL costs a put of its own. Without it the first write makes the file. */
+  const int to = openat(like->to, name,
+                        O_WRONLY | O_CREAT | O_CLOEXEC | (like->is_private ? O_NOFOLLOW : O_EXCL),
                         has_mode ? st->st_mode & 0777 : 0600);
   if (to < 0)
     return errno;

@@ -13,6 +13,7 @@ typedef struct {
   /* What is made in `to` gets this process's user and group, and no access list. */
   gboolean inherits_nothing;
   gboolean is_in_draft; /* `to` is a draft, or lies in one: the file needs no draft of its own */
+  gboolean is_private;  /* ... and no other user can make a name there */
 } QfsLike;
 
 /* Anything but a directory. EEXIST: the name is taken. A failure leaves nothing behind. */

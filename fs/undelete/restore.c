@@ -39,7 +39,7 @@ struct Directory {
   int from, to;
   char *path;
   char *draft_path; /* where it is until the draft is published; NULL: it was there before */
-  gboolean inherits_nothing;
+  gboolean inherits_nothing, is_private; /* make_like.h */
   gboolean has_old_time; /* it was there with the time that it had then, and is to keep that */
   struct stat st;
 };
@@ -165,7 +165,10 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
   dir->parent = g_atomic_rc_box_acquire(parent);
   dir->draft_path = g_steal_pointer(&draft_path);
   dir->st = *st;
-  dir->has_old_time = fstat(to, &now) == 0 && has_time_of(&now, st);
+  const gboolean is_known = fstat(to, &now) == 0;
+  dir->has_old_time = is_known && has_time_of(&now, st);
+  dir->is_private = is_known && dir->draft_path != NULL && now.st_uid == geteuid() &&
+                    (now.st_mode & (S_IRWXG | S_IRWXO)) == 0;
   return dir;
 }
 
@@ -255,7 +258,8 @@ static void restore_name(Directory *dir, const char *name, char **rest) {
                   .to = dir->to,
                   .name = name,
                   .inherits_nothing = dir->inherits_nothing,
-                  .is_in_draft = dir->draft_path != NULL};
+                  .is_in_draft = dir->draft_path != NULL,
+                  .is_private = dir->is_private};
   if (fstatat(dir->from, name, &like.st, AT_SYMLINK_NOFOLLOW) != 0) {
     const int error = errno;
     g_autofree char *path = path_in(dir, name);
