@@ -376,7 +376,8 @@ static void room_that_is_kept_is_used(Fixture *fixture, gconstpointer data) {
     put_filled(fixture->replica, i, 2, 'b');
   g_assert_true(checkpoint(fixture->replica, NULL));
   g_assert_cmpuint(data_size(fixture), ==, 20 * SIZE);
-  g_assert_cmpuint(file_size(fixture, "replica.db", FALSE), <, 6 * SIZE);
+  /* Its pages and its spare space (checkpoint.c), but not the 20 chunks. */
+  g_assert_cmpuint(file_size(fixture, "replica.db", FALSE), <=, 8 * SIZE);
   assert_filled(fixture->replica, 19, 2, 'b');
 }
 
