@@ -13,6 +13,10 @@
 #include <fcntl.h>
 #include <string.h>
 
+/* So long the kernel keeps the attributes of a file that is not published yet. open(2) looks at
+ * them once more after CREATE, and would ask by a request of its own. */
+#define WHILE_OPENING_S 0.001
+
 /* --- answers --- */
 
 void qfs_reply_open(QfsCall *call, QfsHandle *handle) {
@@ -52,6 +56,8 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
+  if (create && ok && call->inode->pending && !fs->is_shared)
+    entry.attr_timeout = WHILE_OPENING_S;
   /* The kernel sets the size to 0 a moment before it takes it for outdated: others' stat(2) would
    * find an empty file. */
   const gboolean empties = !create && handle->truncates && call->inode->told != 0;

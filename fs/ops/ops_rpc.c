@@ -147,7 +147,8 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   if (fs->is_shared) {
     pins = changed_shared_locked(fs, key, request);
   } else if (inode != NULL && inode->pending) {
-    /* nothing of it is cached: it goes on as what was published */
+    /* no page of it is cached: it goes on as what was published */
+    qfs_notify_attr(fs->notify, inode->ino);
     qfs_inode_clear_debts_locked(inode);
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;

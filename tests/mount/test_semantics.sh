@@ -66,6 +66,20 @@ def metric(operation):
                 return int(line.split()[1])
 
 
+def new_files_are_not_asked_for():
+    os.mkdir("asked")
+    asked = [metric("getattr")]
+    for flags in WHOLE | os.O_EXCL, WHOLE:
+        for i in range(200):
+            write(f"asked/{flags}-{i}", b"n", flags)
+        asked.append(metric("getattr"))
+    point(asked[2] - asked[1] < asked[1] - asked[0] + 100,
+          "and takes no more requests for attributes than with O_EXCL")
+    for name in os.listdir("asked"):
+        os.unlink("asked/" + name)
+    os.rmdir("asked")
+
+
 def puts():
     one = b"1" * ONE_PUT_MAX
     point(changes(write, "k", one) == ["put k"], "a write(2) of 1,044,480 bytes is one put")
@@ -77,6 +91,8 @@ def puts():
     point(changes(os.pwrite, fd, b"in place", 1000000) == ["put k"], "a write in place is one put")
     os.close(fd)
     point(changes(write, "new", b"n") == ["put new"], "making a file and writing it is one put")
+    if not os.environ.get("OVER_ETCD"):
+        new_files_are_not_asked_for()
     before = len(events())
     os.close(os.open("none", WHOLE, 0o644))
     deadline = time.monotonic() + 20

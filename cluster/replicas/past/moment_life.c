@@ -8,8 +8,8 @@
  *
  * Automatic moments end when a new one is kept (cluster/moments.h), or when room is short. They may
  * take as much of a disk as is still free there. Then the older half ends. When a write waits for
- * room, all of them end. One that is held ends only on request. On a disk that is nearly full none is
- * taken: there a delete is to make room.
+ * room, all of them end. One that is held ends only on request. On a disk that is nearly full none
+ * is taken: there a delete is to make room.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
