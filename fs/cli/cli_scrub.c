@@ -9,8 +9,7 @@
 static char *lost_text(JsonObject *status) {
   const gint64 all = cli_number(status, "lost_files");
   if (all == 0 && cli_number(status, "scrub_last_lost") > 0)
-    return g_strdup(
-        "in past versions of files: the log names them, and they go with their moments");
+    return g_strdup("in past versions of files, which go with their moments");
   JsonArray *names = json_object_has_member(status, "lost_names")
                          ? json_object_get_array_member(status, "lost_names")
                          : NULL;
