@@ -185,8 +185,12 @@ gboolean sim_disk_has_bad_rows(SimDisk *disk) {
   while (g_hash_table_iter_next(&iter, &key, NULL))
     if (is_bad(disk, key))
       return TRUE;
-  for (guint i = 0; i < disk->bad_chunks->len; i++)
-    if (is_bad_chunk(disk, disk->bad_chunks->pdata[i]))
-      return TRUE;
+  /* A chunk that rotted elsewhere may have been copied here as a lost one. */
+  for (guint node = 1; node <= disk->sim->nodes_all; node++) {
+    const GPtrArray *rotted = disk->sim->disk[node].bad_chunks;
+    for (guint i = 0; i < rotted->len; i++)
+      if (is_bad_chunk(disk, rotted->pdata[i]))
+        return TRUE;
+  }
   return FALSE;
 }

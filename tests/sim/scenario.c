@@ -293,7 +293,7 @@ static gboolean come_to_rest(Sim *sim, const char *when) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   gint64 scrub_us = sim->now_us;
   /* A node that was needed stays in sync while it is cut off, and has yet to be heard again. */
-  while (!sim_all_is_well(sim) || !sim_has_quorum(sim)) {
+  while (!sim_all_is_well(sim) || !sim_has_quorum(sim) || sim_faults_rows_are_bad(sim)) {
     /* Where everything is read from time to time, no command is needed. */
     if (sim->config.scrub_period_s == 0 && sim->now_us >= scrub_us &&
         sim_faults_rows_are_bad(sim)) {
