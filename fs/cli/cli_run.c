@@ -7,8 +7,9 @@
 #include <unistd.h>
 
 #define POLL_US (50 * 1000)
-/* A node that just returned, or a rename that just ended, is not worth a refusal. */
-#define PATIENCE_US (5 * G_USEC_PER_SEC)
+/* A node that just returned, or a rename that just ended, is not worth a refusal. Counted in
+ * looks, for the machine may stand still. */
+#define PATIENCE_LOOKS (5 * G_USEC_PER_SEC / POLL_US)
 #define BAR_WIDTH 40
 
 /* On a terminal only, and on standard error: the output stays clean. */
@@ -37,7 +38,7 @@ gint64 cli_number(JsonObject *status, const char *name) {
 }
 
 /* TRUE: it is over, one way or the other. */
-static gboolean look(const char *root, const CliRun *run, gint64 began_us, gint64 *since_us,
+static gboolean look(const char *root, const CliRun *run, gint64 began_us, guint *waited,
                      gpointer data, int *out_status) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
@@ -54,10 +55,8 @@ static gboolean look(const char *root, const CliRun *run, gint64 began_us, gint6
   }
   draw(run, status, began_us);
   const char *waits_for = json_object_get_string_member_with_default(status, run->waits_for, NULL);
-  const gint64 now_us = g_get_monotonic_time();
-  if (waits_for == NULL)
-    *since_us = now_us;
-  if (now_us <= *since_us + PATIENCE_US)
+  *waited = waits_for != NULL ? *waited + 1 : 0;
+  if (*waited <= PATIENCE_LOOKS)
     return FALSE;
   erase(run);
   cli_fail(CLI_CODE_WAITS, "%s: waits for %s; it goes on by itself when that is over", run->command,
@@ -78,8 +77,8 @@ int cli_run(const char *path, const CliRun *run, gpointer data) {
   }
   int status = CLI_FAILED;
   const gint64 began_us = g_get_monotonic_time();
-  gint64 since_us = began_us;
-  while (!look(root, run, began_us, &since_us, data, &status))
+  guint waited = 0;
+  while (!look(root, run, began_us, &waited, data, &status))
     g_usleep(POLL_US);
   return status;
 }

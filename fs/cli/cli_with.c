@@ -41,7 +41,12 @@ static int run_command(char **command, const char *path) {
   static const int passed_on[] = {SIGTERM, SIGHUP, SIGUSR1, SIGUSR2};
   const pid_t parent = getpid();
   g_setenv("QUORUMFS", path, TRUE);
+  sigset_t all, before; /* signals wait until they can be passed on */
+  sigfillset(&all);
+  sigprocmask(SIG_SETMASK, &all, &before);
   command_pid = fork();
+  if (command_pid <= 0)
+    sigprocmask(SIG_SETMASK, &before, NULL);
   if (command_pid == 0) {
     qfs_end_with_parent(parent);
     signal(SIGPIPE, SIG_DFL);
@@ -59,6 +64,7 @@ static int run_command(char **command, const char *path) {
   signal(SIGQUIT, SIG_IGN);
   for (gsize i = 0; i < G_N_ELEMENTS(passed_on); i++)
     signal(passed_on[i], pass_on);
+  sigprocmask(SIG_SETMASK, &before, NULL);
   return wait_for(command_pid);
 }
 

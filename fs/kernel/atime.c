@@ -31,6 +31,7 @@ static void stored(QfsRequest *request, gpointer user_data) {
   QfsInode *inode = note->inode;
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, note->generation);
+  inode->times_storing = FALSE;
   if (inode->atime_ns <= note->atime_ns)
     inode->atime_ns = 0; /* stored, or given up */
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -81,6 +82,7 @@ static Note *next_locked(QfsFs *fs) {
     Note *note = g_slice_new(Note);
     *note = (Note){fs, inode, inode->atime_ns, fs->generation};
     inode->mutations++;
+    inode->times_storing = TRUE;
     fs->atimes_in_flight++;
     return note;
   }

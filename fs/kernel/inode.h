@@ -91,6 +91,8 @@ struct QfsInode {
 
   gint64 atime_ns;       /* later than the record's, and not yet stored (atime.h); 0: none */
   gboolean atime_queued; /* in fs->read_inodes */
+  /* that time, or those of a directory, are being stored: times that are set explicitly wait */
+  gboolean times_storing;
 
   guint blocked;       /* I4 */
   guint mutations;     /* requests that change this inode and are under way */
@@ -114,9 +116,8 @@ struct QfsInode {
   /* Directories. */
   guint64 changes; /* raised by each change of a child: a listing page fetched before is outdated */
   guint pending_children;
-  gint64 times_ns;        /* mtime and ctime that are newer than the record's; 0: none */
-  gboolean times_dirty;   /* in fs->dirty_dirs */
-  gboolean times_storing; /* they are being stored: times that are set explicitly wait */
+  gint64 times_ns;      /* mtime and ctime that are newer than the record's; 0: none */
+  gboolean times_dirty; /* in fs->dirty_dirs */
 
   QfsSharedInode shared;
 };

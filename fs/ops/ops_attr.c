@@ -466,7 +466,7 @@ static void run_setattr(QfsCall *call) {
     qfs_call_reply_errno(call, ESTALE);
     return;
   }
-  if ((call->mask & QFS_ATTR_MTIME) && inode->times_storing) {
+  if ((call->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
     qfs_call_park_locked(call, inode, 0);
     g_mutex_unlock(&fs->lock);
     return;

@@ -11,6 +11,7 @@
 
 typedef struct {
   gint64 revision, since_us;
+  guint rounds; /* that found it unused since then */
 } Unused;
 
 static GHashTable *unused_new(void) {
@@ -62,10 +63,12 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
   const gint64 now_us = etcd_now_us(io_of(collector));
   const Unused *before = g_hash_table_lookup(collector->unused_before, row->key);
   const Unused unused = before != NULL && before->revision == row->revision
-                            ? *before
-                            : (Unused){row->revision, now_us};
+                            ? (Unused){before->revision, before->since_us, before->rounds + 1}
+                            : (Unused){row->revision, now_us, 0};
   g_hash_table_insert(collector->unused, g_strdup(row->key), g_memdup2(&unused, sizeof unused));
-  if (now_us >= unused.since_us + delay_us(collector) || BROKEN(etcd_garbage_at_once))
+  /* While the machine stands still no reader can tell its pin, and no round passes. */
+  if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
+      BROKEN(etcd_garbage_at_once))
     g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
                                                             row->revision, &collector->pieces));
 }

@@ -838,13 +838,13 @@ char *qfs_env_thread_failure(QfsEnvThread *self) {
 }
 
 gboolean qfs_env_thread_wait(QfsEnvThread *self, QfsCoordinatorTest test, guint timeout_ms) {
-  const gint64 until_us = g_get_monotonic_time() + (gint64)timeout_ms * 1000;
   gboolean holds = FALSE;
   pthread_mutex_lock(&self->monitor);
+  const gint64 until_us = env_now_us(&self->env) + (gint64)timeout_ms * 1000;
   self->waiters++;
   while (self->coordinator != NULL && !(holds = test(self->coordinator)) &&
-         g_get_monotonic_time() < until_us)
-    wait_until(self, &self->changed, until_us);
+         env_now_us(&self->env) < until_us)
+    wait_until(self, &self->changed, until_us + self->clock.left_out_us);
   self->waiters--;
   pthread_mutex_unlock(&self->monitor);
   return holds;
