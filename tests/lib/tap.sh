@@ -153,6 +153,14 @@ mount_disks() {
 }
 release_disks() { local disk; for disk in "${disks[@]}"; do umount "$disk" 2>/dev/null; done; }
 
+# mount_shared_disk SIZE: one small disk for all nodes, at $disk. Sets `store`. Skips the test where that is not allowed.
+mount_shared_disk() {
+  disk=$work/disk
+  store=$disk/store
+  mkdir "$disk"
+  mount -t tmpfs -o size="$1" none "$disk" 2>/dev/null || { skip "a small disk" "needs the right to mount a tmpfs"; finish; }
+}
+
 # mount_store [OPTIONS]: mounts $store on $mnt, in the foreground of a process of ours; its pid: $daemon. A test that is not about
 # deadlines sets request_timeout_ms, so that a machine that stands still for seconds fails no request and no node.
 mount_store() {
@@ -339,6 +347,13 @@ holders() {
 state() { cat "$mnt/.quorumfs/nodes/$1/state"; }
 set_state() { echo "$2" >"$mnt/.quorumfs/nodes/$1/state"; }
 is_up() { [ "$(state "$1")" = up ]; }
+# failure_of NODE: waits until it has failed, and prints that state. A second look may find it starting: it is tried again and again.
+failure_of() {
+  local seen
+  within 60 sees_failure "$1"
+  echo "$seen"
+}
+sees_failure() { seen=$(state "$1") && [[ $seen == failed:* ]]; }
 
 # status_number NAME: of status.json.
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }

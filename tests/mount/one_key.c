@@ -1,6 +1,8 @@
 /* one_key.c - writers and readers of one file: no read may be empty, mixed, or stale.
  *
- *   one_key FILE SECONDS [WRITERS [READERS]]
+ *   one_key FILE SECONDS [WRITERS [READERS [COUNT]]]
+ *
+ * It goes on for up to a minute longer, until there were more than COUNT writes and reads.
  *
  * A value of 1 to 1,000,000 bytes is written by `>`: open with O_TRUNC, one write(2). Its bytes
  * follow from who wrote it, which one it is, and its length. A read is stale when a write that
@@ -201,8 +203,8 @@ static void read_all(guint64 seed) {
 }
 
 int main(int argc, char **argv) {
-  if (argc < 3 || argc > 5) {
-    fprintf(stderr, "usage: one_key FILE SECONDS [WRITERS [READERS]]\n");
+  if (argc < 3 || argc > 6) {
+    fprintf(stderr, "usage: one_key FILE SECONDS [WRITERS [READERS [COUNT]]]\n");
     return 2;
   }
   path = argv[1];
@@ -226,6 +228,9 @@ int main(int argc, char **argv) {
     return 0;
   }
   g_usleep((gulong)atoi(argv[2]) * G_USEC_PER_SEC);
+  const gint64 count = argc > 5 ? atoi(argv[5]) : -1;
+  for (guint i = 0; i < 600 && (get(&shared->writes) <= count || get(&shared->reads) <= count); i++)
+    g_usleep(G_USEC_PER_SEC / 10);
   set(&shared->stop, 1);
   while (wait(NULL) > 0)
     ;

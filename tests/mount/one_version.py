@@ -16,6 +16,7 @@ if not os.path.exists(os.path.join(os.path.dirname(KEY), ".quorumfs")):
     sys.exit(f"{KEY}: not at the top of a mount: nothing else may be replaced")
 written = set()
 lock = threading.Lock()
+enough = threading.Event()
 count = 0
 
 
@@ -58,7 +59,7 @@ def put(value):
 
 
 def keep_writing(kind, pause):
-    while time.monotonic() < UNTIL:
+    while not enough.is_set() and threading.main_thread().is_alive():
         kind(new_value())
         time.sleep(pause)
 
@@ -73,7 +74,8 @@ def main():
         writer.start()
     value_of, timestamp_of = {}, {}
     reads = 0
-    while time.monotonic() < UNTIL or reads < 20:
+    # The machine may have stood still for all of the time.
+    while time.monotonic() < UNTIL + (60 if len(timestamp_of) < 2 else 0) or reads < 20:
         got = json.loads(subprocess.run([QUORUMFS, "get", "--json", KEY], check=True, stdout=subprocess.PIPE).stdout)
         value, timestamp, version = got["value"], got["timestamp"], got["version"]
         reads += 1
@@ -83,6 +85,7 @@ def main():
             print(f"{version} has two values")
         if timestamp_of.setdefault(value, timestamp) != timestamp and value != "":
             print(f"{value[:8]} has two timestamps")
+    enough.set()
     for writer in writers:
         writer.join()
     print(f"{reads} reads, {len(timestamp_of)} values of {count}", file=sys.stderr)

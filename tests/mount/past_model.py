@@ -39,6 +39,7 @@ class Writer(threading.Thread):
         self.name, self.directory, self.dice = directory, f"{MOUNT}/{directory}", random.Random(seed)
         self.files = {}  # name -> bytearray; links share one
         self.states = [{}]
+        self.halfway = {}  # number of a slow step that made a file -> the state with that file empty
         self.begun = self.ended = 0
         self.is_over = False
         os.mkdir(self.directory)
@@ -47,6 +48,13 @@ class Writer(threading.Thread):
         fd = os.open(f"{self.directory}/{name}", os.O_WRONLY | flags)
         os.pwrite(fd, data, offset)
         os.close(fd)
+
+    def put(self, name, data):
+        """A new file that is open for a second without a write is stored empty, as when the machine stands still."""
+        began, before = time.monotonic(), self.states[-2]
+        self.write(name, os.O_CREAT | os.O_TRUNC, 0, data)
+        if name not in before and time.monotonic() - began >= 1:
+            self.halfway[self.begun] = {**before, **describe({name: (None, b"")})}
 
     def step(self):
         """Changes the model, and returns what changes the store alike, in one transaction."""
@@ -73,7 +81,7 @@ class Writer(threading.Thread):
             command = [QUORUMFS, "put", "-q", "--timestamp", str(len(self.states)), f"{self.directory}/stamped", "-"]
             return lambda: subprocess.run(command, input=data, check=True)
         files.setdefault(name, bytearray())[:] = data
-        return lambda: self.write(name, os.O_CREAT | os.O_TRUNC, 0, data)
+        return lambda: self.put(name, data)
 
     def run(self):
         while not self.is_over:
@@ -103,7 +111,8 @@ def write(saved):
     for snapshot, spans in made.items():
         saved[snapshot] = {writer.name: read(f"{SNAPSHOTS}/{snapshot}/{writer.name}") for writer in writers}
         for writer, ended, begun in spans:
-            if saved[snapshot][writer.name] not in writer.states[ended:begun + 1]:
+            halfway = [state for step, state in writer.halfway.items() if ended < step <= begun]
+            if saved[snapshot][writer.name] not in writer.states[ended:begun + 1] + halfway:
                 print(f"{snapshot}/{writer.name} is none of the states {ended} to {begun}; SEED={seed}")
                 wrong += 1
     with open(SAVED, "w", encoding="utf-8") as file:

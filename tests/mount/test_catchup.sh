@@ -31,15 +31,19 @@ with ThreadPoolExecutor(4) as pool:
 END
 }
 
+nothing_moves() { grep -q '"gc_waits_for" : null' "$mnt/.quorumfs/status.json"; }
 catch_up() { # STORED NAME: sets messages, copied
-  local started=$1 before_messages before_copied
+  local started=$1 before_messages before_copied took
   before_messages=$(messages) before_copied=$(metric catchup_copied_total)
   started=$(now_ms)
   set_state 3 up
   within 600 is_up 3 || { not_ok "$2: node 3 returns" "$(state 3)"; return 1; }
+  took=$(($(now_ms) - started))
+  # Stand-ins are scanned from now on, by the same messages: all of these count, not those sent so far.
+  within 300 nothing_moves
   messages=$(($(messages) - before_messages))
   copied=$(($(metric catchup_copied_total) - before_copied))
-  diag "$2: caught up in $(($(now_ms) - started)) ms, $messages messages, $copied records and chunks copied"
+  diag "$2: caught up in $took ms, $messages messages, $copied records and chunks copied"
 }
 
 three_copies() {

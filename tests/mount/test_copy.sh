@@ -47,7 +47,10 @@ has "$(cat "$b/.quorumfs/events")" " wide/599" "watchers of the target are told 
 is "$(copy --json "$a" "$b" | sed 's/"unchanged": [1-9][0-9]*/N/')" \
   '{"command": "copy", "copied": 0, "deleted": 0, N, "superseded": 0, "failed": 0, "bytes": 0}' "a second run sends nothing"
 has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "nor does the way back"
-has "$(script -qec "'$QUORUMFS' copy '$a' '$b'" /dev/null </dev/null)" $'\rcopy: 0 copied' "a terminal shows the progress"
+# So short a run may be over before the command first looks at it.
+shows_progress() { shown=$(script -qec "'$QUORUMFS' copy '$a' '$b'" /dev/null </dev/null) && [[ $shown == *$'\rcopy: '* ]]; }
+within 60 shows_progress
+has "$shown" $'\rcopy: 0 copied' "a terminal shows the progress"
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----

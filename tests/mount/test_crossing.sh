@@ -59,7 +59,7 @@ tails_are_there() {
   local i
   for i in 1 2 3 4; do [ "$(stat -c %s "$work/tail$i")" -ge "$(stat -c %s "$mnt/log")" ] || return 1; done
 }
-within 20 tails_are_there
+within 60 tails_are_there
 kill "${tails[@]}"
 wait "${tails[@]}" 2>/dev/null
 for i in 1 2 3 4; do

@@ -36,9 +36,9 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   ln -s "$disk/qfs/node" "$store/node-2" # where the helpers of these tests look for replicas
   passes "a small disk: keys are written" write_all small
   passes "more is written than fits on it" write_large 1 60
-  within 60 is_failed 2
-  has "$(state 2)" "failed: " "its node fails: $(state 2)"
-  has "$(state 2)" "full" "and tells why"
+  failure=$(failure_of 2)
+  has "$failure" "failed: " "its node fails: $failure"
+  has "$failure" "full" "and tells why"
   passes "no other does" others_up 2
   passes "everything is whole" large_is_whole 60
   passes "writes go on" write_all without
@@ -72,8 +72,8 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   unmount_store
   mount -o remount,ro "$disk"
   mount_store || exit 1
-  within 60 is_failed 2
-  has "$(state 2)" "failed: " "a read-only disk: its node fails: $(state 2)"
+  failure=$(failure_of 2)
+  has "$failure" "failed: " "a read-only disk: its node fails: $failure"
   passes "no other fails" others_up 2
   passes "writes go on beside it" write_all readonly
   mount -o remount,rw "$disk"
@@ -84,8 +84,7 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   unmount_store
   mount -t tmpfs -o size=1m none "$disk"
   mount_store || exit 1
-  within 60 is_failed 2
-  has "$(state 2)" "directory $disk/qfs is missing" "a disk that is not mounted: its node fails"
+  has "$(failure_of 2)" "directory $disk/qfs is missing" "a disk that is not mounted: its node fails"
   passes "writes go on without it" write_all unmounted
   is "$(ls -A "$disk")" "" "nothing is made in its place"
   within 60 umount "$disk" # the node looks there now and then

@@ -30,7 +30,7 @@ for title in "Read and write from a script" "One process at a time" "Change a va
   "See which nodes hold a file" "Tests of your own"; do
   play_section fs/doc/scripts.md "$title"
 done
-quorumfs gc ~/kv >/dev/null
+within 60 quorumfs gc ~/kv # it gives up while data still moves to the three nodes
 play_section fs/doc/scripts.md "What the other commands answer"
 quorumfs nodes ~/kv 2 up
 blocks fs/doc/scripts.md "Change a value only if nobody else did"
@@ -43,6 +43,7 @@ loop_ends "the value can be read and not replaced"
 for node in 1 2 3; do quorumfs nodes ~/kv $node crash; done
 loop_ends "it cannot be read"
 for node in 1 2 3; do quorumfs nodes ~/kv $node up; done
+for node in 1 2 3; do mnt=~/kv within 60 is_up $node; done
 play_section fs/doc/security.md "What \`allow_other\` exposes"
 quorumfs umount ~/kv
 rm -r ~/.local/share/quorumfs/default # "Back up" copies a store that has all its nodes in its directory
@@ -54,7 +55,13 @@ play_section fs/doc/operating.md "Back up"
 is "$(getfacl -cp ~/kv/colour)" "$lists" "what comes back from the archive is open to those who were listed, and to nobody else"
 tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
 is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "so it is with every command for tar and rsync"
-play_section fs/doc/operating.md "Maintain"
+# scrub and gc wait only a few seconds for nodes that catch up, and for data that moves.
+has_moved() { jq -e '(.moving | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }
+blocks fs/doc/operating.md "Maintain"
+for block in "$work"/blocks/*; do
+  ! grep -q '^quorumfs scrub' "$block" || within 60 has_moved
+  play "$block"
+done
 play_section fs/doc/operating.md "Copy a store"
 quorumfs umount ~/kv
 at_boot=$(sed -n 's/^    @reboot //p' fs/doc/operating.md)

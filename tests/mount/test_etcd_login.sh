@@ -40,7 +40,7 @@ is_shared 5 "the mounts go on when the role is back"
 is "$({ shown_by_host a && shown_by_host b; } | grep -c secret-of)" 0 "the password is shown nowhere"
 unmount_host b
 
-for _ in {1..100}; do head -c 1M /dev/zero | etcd_ctl put ballast &>/dev/null || break; done
+for _ in {1..100}; do head -c 1M /dev/zero | etcd_ctl put ballast 2>&1 | grep -q "space exceeded" && break; done
 within 60 host_shows a .full
 is $? 0 "the alarm of a full etcd is seen"
 mount_host b || exit 1

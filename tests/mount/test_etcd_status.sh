@@ -32,9 +32,12 @@ is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(.
   "it has lease, latency and size"
 is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "and the quota"
 is "$(grep -ci 'node\|replica\|S3RVER' "$work/status")" 0 "and neither nodes nor secrets"
-"$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
-is "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" 6 \
-  "top shows members, hosts and the quota"
+top_shows_all() { # a member that is late counts as failed for a moment
+  "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
+  [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" = 6 ]
+}
+within 60 top_shows_all
+is $? 0 "top shows members, hosts and the quota"
 for name in $(sed '1,/name: quorumfs-etcd/d' "$top/fs/monitoring/alerts.yml" |
   grep -oE 'quorumfs_\w+' | sort -u); do
   passes "the alerts find $name" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"
@@ -99,7 +102,7 @@ unmount_host large
 unmount_host small
 etcd_ctl del --prefix /small/ >/dev/null
 
-for _ in {1..100}; do etcd_ctl put ballast <"$work/long" &>/dev/null || break; done
+for _ in {1..100}; do etcd_ctl put ballast <"$work/long" 2>&1 | grep -q "space exceeded" && break; done
 fails_with 1 "No space left" "at etcd's quota writes fail" bash -c "echo red >>$a/colour"
 has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error has the way out"
 is "$(cat "$work/b/colour")" blue "reads go on"

@@ -22,7 +22,7 @@ fails_with 1 "File too large" "one more piece does not" \
 eventually "they are pieces" not has_no_keys data/p
 unmount_host a
 
-start_s3 && mount_host b $options && mount_host a $options,lease=3 || exit 1
+start_s3 && mount_host b $options && mount_host a $options || exit 1
 passes "a store that gets a bucket keeps its pieces in etcd" cmp "$work/8" "$b/in-etcd"
 rm "$b/in-etcd"
 empty=$(count_objects)

@@ -78,6 +78,7 @@ if has_nodes "what is refused while nodes are down"; then
 fi
 
 # It grows, and readers follow it.
+for i in $(seq 200); do echo 0 >"$mnt/f$i"; done # a new file is two puts if a second passes between its open and its write
 timeout 600 tail -n 0 -s 0.1 -f "$events" >"$work/tail" 2>"$work/tail.err" &
 tail_pid=$!
 follows() { echo x >"$mnt/marker" && grep -q marker "$work/tail"; }

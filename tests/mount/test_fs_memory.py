@@ -24,6 +24,7 @@ AT_FDCWD = -100
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
 CREATE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 WATCHDOG_S = 400
+UNTIL_QUICK_US = 60000000  # a delay that no pause of the machine outlasts
 
 points = 0
 failed = 0
@@ -162,13 +163,23 @@ def test_without_quorum(mount):
                        ("chmod", lambda: os.chmod(p("old"), 0o600))):
         check(f"without quorum {name} says EHOSTDOWN", error(call) == "EHOSTDOWN")
     check("without quorum what was there is there",
-          get("old") == b"value" and sorted(os.listdir(mnt)) == ["dir", "old"])
+          get("old") == b"value" and wait_for(lambda: sorted(os.listdir(mnt)) == ["dir", "old"]))
     mount.quorum(True)
     check("with the quorum back writes go on at once", put("old", b"value") == 5)
 
-    fds = [os.open(p("old"), os.O_WRONLY | os.O_TRUNC), os.open(p("new"), CREATE),
-           os.open(p("never"), CREATE), os.open(p("touched"), os.O_WRONLY | os.O_CREAT)]
-    mount.quorum(False)
+    while True:
+        start = time.monotonic()
+        fds = [os.open(p("old"), os.O_WRONLY | os.O_TRUNC), os.open(p("new"), CREATE),
+               os.open(p("never"), CREATE), os.open(p("touched"), os.O_WRONLY | os.O_CREAT)]
+        mount.quorum(False)
+        if time.monotonic() - start < 1:  # after a second new files are stored empty
+            break
+        mount.quorum(True)
+        for fd in fds:
+            os.close(fd)
+        for name in ("new", "never", "touched"):
+            os.unlink(p(name))
+        put("old", b"value")
     check("a write that has no quorum fails itself",
           [error(os.write, fd, b"zz") for fd in fds[:2]] == ["EHOSTDOWN"] * 2)
     for fd in fds:
@@ -624,10 +635,11 @@ def begin(done, name, function, *args):
 def test_size_after_pages():
     """An append while a READ keeps a page locked, so that the kernel can't drop the pages behind it yet."""
     size, more = 100000, 1000
-    with Mount(4000000) as mount:
+    with Mount(UNTIL_QUICK_US) as mount:
         with mount.quick():
             put("k", b"o" * size)
-        reader, writer = os.open(p("k"), os.O_RDONLY), os.open(p("k"), os.O_WRONLY | os.O_APPEND)
+        # With O_RDONLY it would read past the page cache if it met the end of that put.
+        reader, writer = os.open(p("k"), os.O_RDWR), os.open(p("k"), os.O_WRONLY | os.O_APPEND)
         os.posix_fadvise(reader, 0, 0, os.POSIX_FADV_RANDOM)
         done = {}
         threads = [begin(done, "write", os.write, writer, b"n" * more)]
@@ -646,6 +658,7 @@ def test_size_after_pages():
             for thread in threads:
                 thread.join()
         check("and who reads meanwhile finds no zeros", done["end"] in (b"o" * more, b"o" * more + b"n" * more), set(done["end"]))
+        mount.switch(signal.SIGALRM)  # the end waits for no delay
         os.close(reader)
         os.close(writer)
 
@@ -670,8 +683,8 @@ def test_page_that_is_written():
         os.close(direct)
 
 
-def test_slow_engine():
-    with Mount(4000000) as mount:
+def test_interruption():
+    with Mount(UNTIL_QUICK_US) as mount:
         result = interrupted(LIBC.mkdir, p("d").encode(), 0o755)
         check("SIGINT ends a waiting call", result == "EINTR", result)
         with mount.quick():
@@ -686,6 +699,11 @@ def test_slow_engine():
         with mount.quick():
             check("... whose value appears later", wait_for(lambda: os.path.exists(p("k")) and
                                                             get("k") == b"hello"))
+        mount.switch(signal.SIGALRM)  # the end waits for no delay
+
+
+def test_slow_engine():
+    with Mount(4000000) as mount:
         result = disturbed(mount, (signal.SIGSTOP, signal.SIGCONT), LIBC.mkdir, p("stopped").encode(), 0o755)
         check("who is stopped in a call gets its answer", result is None and os.path.isdir(p("stopped")), result)
         result = disturbed(mount, (signal.SIGCHLD, signal.SIGALRM, signal.SIGURG, signal.SIGUSR1), LIBC.mkdir, p("signalled").encode(), 0o755)
@@ -755,6 +773,7 @@ def main():
                 check(f"{test.__name__[5:].replace('_', ' ')}: a clean end", result == 0, result)
     test_size_after_pages()
     test_page_that_is_written()
+    test_interruption()
     test_slow_engine()
     test_ends()
     signal.alarm(0)

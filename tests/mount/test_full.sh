@@ -3,10 +3,7 @@
 # the space that deletes free can be used again.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
-disk=$work/disk
-mkdir "$disk"
-mount -t tmpfs -o size=60m none "$disk" 2>/dev/null || { skip "needs the right to mount a tmpfs"; finish; exit; }
-store=$disk/store
+mount_shared_disk 60m
 mount_store || exit 1
 head -c 500000 /dev/urandom >"$work/value"
 for i in 1 2 3 4 5; do echo "kept $i" >"$mnt/kept$i"; done
@@ -46,18 +43,24 @@ passes "and make room" within 60 again
 
 # Whether the logs can still be moved into the files depends on what was under way when the disk became full.
 rounds=0
-fill_and_delete() {
+fill() {
   local i=0
   while cp "$work/value" "$mnt/more$i" 2>/dev/null; do i=$((i + 1)); done
+}
+fill_and_delete() {
+  fill
   rm -f "$mnt"/more*
   within 60 again
 }
 while [ "$rounds" -lt 30 ] && fill_and_delete; do rounds=$((rounds + 1)); done
 is "$rounds" 30 "time and again"
 passes "nothing else changed" whole
-# Whoever was refused gives the room of its log back; those who were not share the disk. (With room again they are not cut.)
+# Whoever was refused gives the room of its log back; those who were not share the disk. With room again logs grow, and are not
+# cut: so they are looked at while the disk is full.
 logs_are_cut() { [ "$(cat "$store"/node-*/replica.db-wal | wc -c)" -lt 1000000 ]; }
+fill
 passes "no node keeps room in its log" within 60 logs_are_cut
+rm -f "$mnt"/more*
 unmount_store
 mount_store || exit 1
 passes "nor at the next mount" whole
@@ -82,16 +85,16 @@ END
 is "$error" "No space left on device" "small values fill the disk, too ($first)"
 # The nodes cut their logs after a refusal, which may make room for a few more short values.
 status_says() { "$QUORUMFS" status "$mnt" | grep -qE "$1"; }
-passes "status tells it" within 10 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
+passes "status tells it" within 60 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
 is "$(find "$mnt" -name 'first*' -delete 2>&1)" "" "each of them can be deleted"
 { read -r error && read -r second; } < <(python3 "$work/fill.py" "$mnt" second)
 passes "and as good as as many be written again ($second)" test "$second" -gt $((first * 3 / 4))
 
 # The last byte is taken by somebody else, who goes on to take what deletes make free.
 take_all() { cat /dev/zero >>"$work/disk/other" 2>/dev/null; [ "$(stat -f -c %a "$work/disk")" -eq 0 ]; }
-passes "another program fills the disk" within 20 take_all
+passes "another program fills the disk" within 60 take_all
 cannot_write() { take_all && ! echo x 2>/dev/null >"$mnt/refused" && status_says "^CANNOT WRITE: the disks are full"; }
-passes "status says that nothing can be written" within 20 cannot_write
+passes "status says that nothing can be written" within 60 cannot_write
 rm_second() { # FIRST LAST
   local i
   for ((i = $1; i <= $2; i++)); do

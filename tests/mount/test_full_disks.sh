@@ -66,8 +66,9 @@ fill 2
 long=()
 for ((i = 0; i < 20; i++)); do long+=("long$i"); done
 passes "with two replicas and one full disk every write succeeds" put_all "$work/long" "${long[@]}"
-passes "the node has failed" within 10 is_failed 2
-has "$("$QUORUMFS" status "$mnt")" "node 2 failed: its disk is full" "and status says why"
+passes "the node has failed" within 60 is_failed 2
+says_why() { [[ $("$QUORUMFS" status "$mnt") == *"node 2 failed: its disk is full"* ]]; }
+passes "and status says why" within 60 says_why # not while the node is being tried again
 rm "$work/disk2/ballast"
 passes "it returns when there is room" within 60 is_up 2
 passes "with all that was written" read_all_as "$work/long" "${long[@]}"

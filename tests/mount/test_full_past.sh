@@ -3,10 +3,7 @@
 # they delete. The collectors go on, too, and no node fails.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=5000
-disk=$work/disk
-mkdir "$disk"
-mount -t tmpfs -o size=60m none "$disk" 2>/dev/null || { skip "needs the right to mount a tmpfs"; finish; exit; }
-store=$disk/store
+mount_shared_disk 60m
 snapshots=$mnt/.quorumfs/snapshots
 mount_store history_step=200 || exit 1
 
@@ -26,10 +23,11 @@ while True:
         time.sleep(0.001)
 END
 taker=$!
+echo "$taker" >>"$work/pids"
 is_full() { [ "$(stat -f -c %a "$work/disk")" -eq 0 ]; }
-passes "another program fills the disk" within 20 is_full
+passes "another program fills the disk" within 60 is_full
 says_full() { ! echo x 2>/dev/null >"$mnt/refused" && "$QUORUMFS" status "$mnt" | grep -q "^CANNOT WRITE: the disks are full"; }
-passes "status says so" within 20 says_full
+passes "status says so" within 60 says_full
 
 passes "a snapshot of 300 deleted values can be ended" rmdir "$snapshots/all"
 passes "values can be deleted" rm "$mnt"/k{300..599}
@@ -40,9 +38,11 @@ for i in {600..899}; do
 done >"$work/moments" 2>"$work/errors"
 is "$(cat "$work/errors")" "" "also slowly, while moments would be due"
 is "$(sort -u "$work/moments")" 0 "no moment is taken on a full disk"
+# Each past version leaves a tombstone when it is collected, and gc takes only those that are there.
+passes "the past is collected" within 60 grep -q '"past_collecting" : false' "$mnt/.quorumfs/status.json"
 passes "gc runs" "$QUORUMFS" gc "$mnt"
 has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" 'SELECT count(*) FROM record')" -lt 10 ]; }
-passes "and leaves neither past versions nor tombstones" within 20 has_no_rows
+passes "and leaves neither past versions nor tombstones" within 60 has_no_rows
 is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
 
 kill "$taker"

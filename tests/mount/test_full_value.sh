@@ -2,30 +2,32 @@
 # Goal: a file that is larger than the disks, each node having one: its writer is told so in time, all goes on, also after a
 # restart, and deleting the file makes room for as much again; also if others have taken all the rest.
 . "$(dirname "$0")/../lib/tap.sh"
-request_timeout_ms=3000
+request_timeout_ms=10000
 mount_disks 5 60m
 mount_store "$options" || exit 1
 head -c 100000000 /dev/urandom >"$work/film"
 
-full() { fails_with 1 "No space left on device" "$1" limited 30 cp "$work/film" "$mnt/film"; }
+full() { fails_with 1 "No space left on device" "$1" limited 60 cp "$work/film" "$mnt/film"; }
 full "a file that is larger than a disk does not fit"
 size=$(stat -c %s "$mnt/film")
 passes "most of the disk was used ($size bytes)" test "$size" -gt 30000000
 is "$(cmp "$work/film" "$mnt/film" 2>&1 | grep -c EOF)" 1 "what was written is there"
-passes "a short file is written all the same" limited 10 sh -c "echo short >\"$mnt/short\""
-passes "all nodes are up" test "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5
+passes "a short file is written all the same" limited 60 sh -c "echo short >\"$mnt/short\""
+all_up() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
+passes "all nodes are up" all_up
 
 unmount_store
 mount_store "$options" || exit 1
 is "$(stat -c %s "$mnt/film")" "$size" "the file is there after a restart"
 kill_daemon
 mount_store "$options" || exit 1
-passes "and can be deleted after another" limited 10 rm "$mnt/film"
+passes "and can be deleted after another" limited 60 rm "$mnt/film"
 full "it still does not fit"
 passes "as much of it does as before" test "$(stat -c %s "$mnt/film")" -gt $((size * 3 / 4))
-passes "and can be deleted once more" limited 10 rm "$mnt/film"
+passes "and can be deleted once more" limited 60 rm "$mnt/film"
+# A node that still had the deleted file had no room for the new one. It is tried again within 30 s.
+passes "all nodes are up again" within 80 all_up
 passes "all is settled" within 60 is_settled
-passes "with all nodes" test "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5
 
 # What deletes give back must not wait for room on the disk.
 for i in $(seq 30); do head -c 300000 "$work/film" >"$mnt/value$i"; done
@@ -39,7 +41,7 @@ within 60 take_all
 is "$?" 0 "others take the last byte of each disk"
 passes "values can be deleted all the same" rm "$mnt"/value*
 write_short() { echo short >"$mnt/short"; }
-passes "and then others be written" within 20 write_short
+passes "and then others be written" within 60 write_short
 unmount_store
 release_disks
 finish

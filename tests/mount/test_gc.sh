@@ -70,7 +70,7 @@ echo up >"$mnt/.quorumfs/nodes/3/state"
 node_is_up() { [ "$(cat "$mnt/.quorumfs/nodes/3/state")" = up ]; }
 within 60 node_is_up
 rm "$mnt"/d/*
-"$QUORUMFS" gc "$mnt" >/dev/null
+within 60 "$QUORUMFS" gc "$mnt" # it exits 1 while data is on the move after a node's return
 is "$(tombstones)" 0 "deleted and collected"
 unmount_store
 rm -rf "$store/node-3"

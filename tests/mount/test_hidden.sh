@@ -28,9 +28,9 @@ else
 fi
 fails_with 1 "$why" "a put fails" "$QUORUMFS" put "$mnt/closed/secret$esc" z
 "$QUORUMFS" put "$mnt/closed/secret$esc" z 2>"$work/put"
+cp "$control/last-error" "$work/last-error" # now: the get may fail for lack of nodes, too
 "$QUORUMFS" get "$mnt/closed/none$esc" 2>"$work/get"
 "$QUORUMFS" status "$mnt" >"$work/status" 2>&1
-cp "$control/last-error" "$work/last-error"
 cp "$control/log" "$work/kept-log"
 has "$(cat "$work/last-error")" "closed/secret?" "last-error names the key to who mounted the store"
 for said in watched watch put get status last-error kept-log log; do

@@ -171,7 +171,8 @@ killed 19
 killed 39" "with all that was written"
 passes "writing goes on" writes_many
 if waits_for_disk "$former"; then ok "while the disk hangs on"; else not_ok "while the disk hangs on"; fi
-has "$(state 2)" "failed: " "and its node is not there: $(state 2)"
+failure=$(failure_of 2)
+has "$failure" "failed: " "and its node is not there: $failure"
 answer 2
 wait "$former" 2>/dev/null
 wait_for_five

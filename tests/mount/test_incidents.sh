@@ -73,6 +73,7 @@ fill() {
 }
 for round in {1..60}; do ! fill "$round" || break; done
 passes "metrics tell it, too" within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
+within 60 says "^To mend: delete keys" # a node may have failed on the full disk, until it is tried again
 incident "4. All disks are full" "^CANNOT WRITE: the disks are full"
 over "all full"
 
@@ -89,7 +90,16 @@ quorumfs mount -q ~/kv
 head -c 100m /dev/zero 2>/dev/null >/disk2/ballast
 use() { cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"; } # PATTERN: a node notices only when it is used
 passes "the disk of node 2 is full" within 60 use "its disk is full"
-incident "6. One disk is full" "its disk is full"
+# A node that failed is tried again, and is "starting" meanwhile: what the page shows of it is waited for.
+failure() { # TITLE PATTERN
+  local block
+  diag "$1"
+  passes "status tells: $2" within 60 use "$2"
+  blocks $page "$1"
+  passes "the page shows it" sed -i 's/^\$ \(quorumfs status .*\)/$ use .; \1 # a few seconds later/' "$work"/blocks/*.console
+  for block in "$work"/blocks/*; do play "$block"; done
+}
+failure "6. One disk is full" "its disk is full"
 rm /disk2/ballast
 over "one full"
 
@@ -102,7 +112,7 @@ over "disk replaced"
 quorumfs umount ~/kv
 umount /disk2
 quorumfs mount -q ~/kv
-incident "7. A disk is not mounted" "its directory is missing"
+failure "7. A disk is not mounted" "its directory is missing"
 over "a new disk"
 
 dd if=/dev/urandom of="$stores/default/node-3/replica.db" bs=4096 count=100 conv=notrunc status=none
@@ -139,7 +149,7 @@ mkdir -p /disk1/kv /disk3/kv
 quorumfs mount -q -o node1=/disk1/kv/node1,node3=/disk3/kv/node3 ~/kv
 echo blue >~/kv/colour
 over "nodes elsewhere"
-rm -r "$stores/default"
+within 60 rm -r "$stores/default" # the daemon may write its files again before the directory is gone
 incident "11. The store's directory is lost" "the store's directory is missing"
 over "directory of the store lost"
 quorumfs umount ~/kv

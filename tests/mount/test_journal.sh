@@ -26,12 +26,13 @@ with open(sys.argv[1], "w", buffering=1) as file:
     while True:
         print(*sorted(messages.recv(1 << 16).decode().splitlines()), sep="|", file=file)
 END
+has_both_ends() { [ "$(grep -c '^MESSAGE=unmounted ' "$work/messages")" -ge 2 ]; }
 use_journal() {
   mount -t tmpfs none /run && mkdir -p /run/systemd/journal || return 77
   python3 "$work/journal.py" "$work/messages" &
   local journal=$!
   within 60 grep -q listening "$work/messages"
-  "$QUORUMFS" mount -q -o "store=$store,nodes=3,replicas=3,timeout=500" "$mnt"
+  "$QUORUMFS" mount -q -o "store=$store,nodes=3,replicas=3,timeout=30000" "$mnt"
   "$QUORUMFS" nodes "$mnt" 2 evict
   echo crash >"$mnt/.quorumfs/nodes/1/state"
   echo crash >"$mnt/.quorumfs/nodes/2/state"
@@ -41,9 +42,10 @@ use_journal() {
   within 60 grep -q '^mounted' "$work/foreground"
   "$QUORUMFS" umount "$mnt"
   wait "$!"
+  within 60 has_both_ends # it may not have read the last message yet
   kill "$journal"
 }
-export -f use_journal within
+export -f use_journal has_both_ends within
 export work mnt store QUORUMFS
 timeout 240 unshare -m bash -c use_journal 2>"$work/said"
 if [ "$?" -eq 77 ]; then

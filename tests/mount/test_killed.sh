@@ -10,8 +10,12 @@ hold_device() { # PID: keeps a duplicate of its descriptor of /dev/fuse, prints 
 import ctypes, os, signal, sys
 pid, libc = int(sys.argv[1]), ctypes.CDLL(None, use_errno=True)
 process = libc.syscall(434, pid, 0)
-held = [libc.syscall(438, process, int(fd), 0) for fd in os.listdir(f"/proc/{pid}/fd")
-        if os.readlink(f"/proc/{pid}/fd/{fd}") == "/dev/fuse"]
+def target(fd):
+    try:
+        return os.readlink(f"/proc/{pid}/fd/{fd}")
+    except FileNotFoundError:  # closed meanwhile
+        return None
+held = [libc.syscall(438, process, int(fd), 0) for fd in os.listdir(f"/proc/{pid}/fd") if target(fd) == "/dev/fuse"]
 print("held" if held and min(held) >= 0 else "failed: " + os.strerror(ctypes.get_errno()), flush=True)
 os.close(process)
 signal.pause()

@@ -10,7 +10,7 @@ mount_background() {
   echo "$daemon" >>"$work/pids"
 }
 
-mount_background -o "store=$store" "$mnt"
+mount_background -o "store=$store,timeout=30000" "$mnt"
 is "$?" 0 "mount returns when it serves"
 has "$(cat "$work/said")" "$mnt" "and names the mountpoint"
 has "$(cat "$work/said")" "new store in $store" "and the store, which is new"
@@ -143,7 +143,7 @@ is "$? $(cat "$mnt/plain")" "0 plain" "a mount right after a plain umount(8) wai
 passes "umount" "$QUORUMFS" umount "$mnt"
 bash -c 'exec 9<>"$1" && flock 9 && echo $$ >"$1" && exec sleep 6' bash "$store/lock" &
 late=$!
-within 10 grep -qx "$late" "$store/lock"
+within 60 grep -qx "$late" "$store/lock"
 mount_background -o "store=$store" "$mnt"
 is "$? $(cat "$mnt/plain")" "0 plain" "also for one that takes seconds to end"
 is "$(kill -0 "$late" 2>&1 | grep -c "No such process")" 1 "which has ended by then"

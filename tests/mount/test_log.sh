@@ -25,7 +25,7 @@ passes "the end is in the file when umount returns" said "$work/messages" "notic
 
 # ---- no file ----
 mount_store || exit 1
-passes "without a file the latest messages are below .quorumfs" said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
+passes "without a file the latest messages are below .quorumfs" within 60 said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
 is "$(shown)" "$(cat "$mnt/.quorumfs/log")" "and status names that"
 passes "in 80 columns" not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status "$mnt")
 for ((i = 0; i < 120; i++)); do echo nonsense >"$mnt/.quorumfs/gc"; done 2>/dev/null
@@ -49,6 +49,7 @@ in_own_dev() { # COMMAND...
 try_background() {
   "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || return
   "$QUORUMFS" status "$mnt" | tail -1
+  within 60 grep -q ' notice: serving ' "$mnt/.quorumfs/log" # it is said just after mount is told to return
   grep -c ' notice: serving ' "$mnt/.quorumfs/log"
   "$QUORUMFS" umount "$mnt" >/dev/null
 }
@@ -60,7 +61,7 @@ try_journal() {
   chmod +x "$work/tools/journalctl"
   PATH=$work/tools:$PATH try_background
 }
-export -f in_own_dev try_background try_journal
+export -f in_own_dev try_background try_journal within
 export work mnt store QUORUMFS
 if [ "$(id -u)" -ne 0 ]; then
   skip "a system without a log, and one with a journal" "only root"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: any two of five nodes may be lost between two mounts, however the daemon ended, once a second or two were quiet: their
+# Goal: any two of five nodes may be lost between two mounts, however the daemon ended, once three seconds were quiet: their
 # directories are gone, empty, or restored from an older copy. Every key is read, listed, overwritten and deleted as if nothing had
 # happened, and no command is needed. LOSSES=all crosses each way with each pair and each kind of loss; else each pair meets
 # each way and each kind, but not each two of them.
@@ -58,8 +58,8 @@ rm "$mnt"/d/deleted*
 unmount_store
 cp -a "$store" "$work/begun"
 
-quiet() { # the time that the store is promised to need
-  sleep 1.5
+quiet() { # the three seconds that the store is promised to need; where the machine stands still, that is one nap
+  for _ in {1..30}; do sleep 0.1; done
 }
 # Each leaves in $work/WAY the store as it was when its daemon had ended.
 unmounted() { "$QUORUMFS" umount "$mnt"; wait "$daemon"; }
@@ -78,7 +78,7 @@ for way in unmounted terminated killed without_power; do
     python3 "$top/tests/lib/powerloss.py" begin "$live" "$disk"
     preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk"
   fi
-  mount_store || exit 1
+  mount_store history_step=3600000 || exit 1 # no moment becomes due in the quiet time
   python3 "$work/keys.py" "$mnt" write newest
   "$way"
   mv "$store" "$work/$way"

@@ -73,9 +73,9 @@ mkdir "$mnt/.quorumfs/snapshots/damaged" # it keeps the damaged rows, as an auto
 passes "most are deleted" bash -c "rm '$mnt'/many/film?*[0-9]"
 cp "$work/big" "$mnt/many/film1"
 only_left() { [ "$(lost_names)" = "$(echo many/film{2..9})" ]; }
-passes "they are told no more, nor is one that was written anew" within 20 only_left
+passes "they are told no more, nor is one that was written anew" within 60 only_left
 rm -r "$mnt/many"
-passes "nor are the others" within 20 is_healthy
+passes "nor are the others" within 60 is_healthy
 fails_with 1 "Input/output error" "the snapshot has no wrong bytes" cat "$mnt/.quorumfs/snapshots/damaged/many/film2"
 has "$("$QUORUMFS" scrub "$mnt")" "without a good copy in past versions of files" "and a scrub tells of it"
 scrubbed=$(status_number scrubbed_ms)

@@ -14,7 +14,9 @@ make_all() {
 }
 
 # Inode numbers of files that any replica has, and of those that can be reached by their names.
-stored() { for node in 1 2 3 4 5; do sql "$node" "select number from record where kind = 1"; done | sort -u; }
+stored() { # but for past versions: in a slow run a moment has what was deleted
+  for node in 1 2 3 4 5; do sql "$node" "select number from record where kind = 1 and dir not like '/past/%'"; done | sort -u
+}
 reached() { (cd "$mnt" && find . -name .quorumfs -prune -o -type f -printf '%i\n') | sort; }
 made_anew() { status_number remade_directories; }
 compared() { [ "$(status_number scrub_runs)" -ge 1 ] && is_settled; }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: the metrics are served by HTTP, well formed and in base units, and whoever fetches them disturbs nobody.
 . "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
 
 refused() { # VALUE PART
   fails_with 2 "$2" "-o metrics=$1" "$QUORUMFS" mount -o "store=$store,metrics=$1" "$mnt"
@@ -22,7 +23,10 @@ ask() {
 import http.client, sys
 port, method, path = sys.argv[1:4]
 connection = http.client.HTTPConnection("127.0.0.1", int(port), timeout=60)
-connection.request(method, path, body="x" * 100000 if method == "POST" else None)
+try:
+    connection.request(method, path, body="x" * 100000 if method == "POST" else None)
+except (BrokenPipeError, ConnectionResetError):
+    pass  # refused before the body was sent: the answer is there
 answer = connection.getresponse()
 print(answer.status, answer.getheader("Content-Type"))
 sys.stdout.write(answer.read().decode())

@@ -129,5 +129,6 @@ mount_store "node1=$work/disk/node" || exit 1
 set_state 1 down
 mv "$work/disk" "$work/away"
 fails_with 1 "directory $work/disk is missing" "up tells that a node's disk is away" "$QUORUMFS" nodes "$mnt" 1 up
-has "$("$QUORUMFS" status "$mnt")" "node 1 failed: its directory is missing" "and so does status"
+tells_missing() { "$QUORUMFS" status "$mnt" | grep -q "node 1 failed: its directory is missing"; }
+passes "and so does status" within 60 tells_missing # the node is "starting" while it is tried again
 finish

@@ -30,6 +30,8 @@ END
 
 echo quiet >"$mnt/quiet"
 cat "$mnt/quiet" >/dev/null
+sleep 1.1 # if that reader met the `>`, nothing is cached for a second
+cat "$mnt/quiet" >/dev/null
 counted
 # Looking at the metrics is an open and some reads itself; so is starting python.
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
@@ -38,7 +40,7 @@ else
   not_ok "1,000 gets of a quiet key are 1,000 opens, and nothing else" "$opens opens, $others others"
 fi
 
-"${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$seconds" >"$work/result" 2>"$work/wrong" &
+"${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$seconds" 4 4 "$(scaled 100)" >"$work/result" 2>"$work/wrong" &
 traffic=$!
 passes "answered from memory: no replica was read for most of them ($asked were)" test "$asked" -lt 500
 if has_nodes "a node goes and comes"; then

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: a wrong command line is one clear line, exit status 2, and nothing is made or changed.
 . "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
 
 refused() { # OPTIONS PART
   fails_with 2 "$2" "-o $1" "$QUORUMFS" mount -o "store=$store,$1" "$mnt"
@@ -79,16 +80,16 @@ is "$(cd "$work" && find . -path ./log -prune -o -path ./pids -prune -o -printf 
 
 for command in "" mount umount put get delete status nodes top watch gc scrub repair partition copy; do
   # shellcheck disable=SC2086
-  output=$(limited 10 "$QUORUMFS" $command --help)
+  output=$(limited 60 "$QUORUMFS" $command --help)
   is "$?" 0 "quorumfs $command --help"
   has "$output" "Usage" "quorumfs $command --help tells the usage"
 done
 for command in "" mount umount put get delete status nodes top watch gc scrub repair partition copy; do
   # shellcheck disable=SC2086
-  has "$(limited 10 "$QUORUMFS" $command --version)" "quorumfs 0." "quorumfs $command --version"
+  has "$(limited 60 "$QUORUMFS" $command --version)" "quorumfs 0." "quorumfs $command --version"
 done
 
-mount_store nodes=3,replicas=3,node2="$work/second",timeout=500,sync,x-test,noauto,defaults || exit 1
+mount_store nodes=3,replicas=3,node2="$work/second",sync,x-test,noauto,defaults || exit 1
 is "$(ls "$work/second/replica.db")" "$work/second/replica.db" "node2= puts a node elsewhere"
 is "$(grep -c . "$mnt/.quorumfs/status.json" >/dev/null && status_number replicas)" 3 "replicas= counts"
 fails_with 2 "in use by another mount" "a second mount of the same store" "$QUORUMFS" mount -c -o "store=$store,node2=$work/second" "$work/mnt2"
@@ -154,7 +155,7 @@ has "$(cat "$work/out")" "moving its data from 3 nodes, 3 replicas to 4 nodes, 3
 unmount_store
 
 # ---- limits of the process: named, and no disk's fault ----
-limited_mount() { (ulimit "$@" && "$QUORUMFS" mount -o "store=$work/limits" "$mnt"); }
+limited_mount() { (ulimit "$@" && "$QUORUMFS" mount -o "store=$work/limits,timeout=30000" "$mnt"); }
 passes "a low soft limit of open files is raised" limited_mount -S -n 20
 passes "all nodes are up" grep -q '^HEALTHY' "$mnt/.quorumfs/status"
 "$QUORUMFS" umount "$mnt"

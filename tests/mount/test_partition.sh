@@ -6,7 +6,7 @@ WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-580}
 # Nodes silent for half of it are given up.
 request_timeout_ms=3000
 mount_store faults || exit 1
-keys=40
+export keys=40
 limit_ms=$((2 * request_timeout_ms + 10000)) # who waits without a deadline waits longer
 
 part() { "$QUORUMFS" partition "$mnt" "$1"; }
@@ -52,8 +52,10 @@ check_reads() {
 all_up() { local i; for i in 1 2 3 4 5; do is_up "$i" || return 1; done; }
 heal() { # NAME
   part heal
-  if within 60 all_up; then ok "$1: all nodes return"; else not_ok "$1: all nodes return" "$(cat "$mnt/.quorumfs/status")"; fi
+  # First this: a node that was silent may still be given up just after the healing.
   passes "$1: settled" within 60 is_settled
+  if within 60 all_up; then ok "$1: all nodes return"; else not_ok "$1: all nodes return" "$(cat "$mnt/.quorumfs/status")"; fi
+  passes "$1: and settled with them" within 60 is_settled
   check_reads
   is "$answered $wrong" "$keys 0" "$1: every key reads as it was written"
   agreement 3 "$1: all owners hold the same rows"

@@ -44,12 +44,13 @@ within 120 is_healthy
 check_anew "and when it has, too"
 has "$("$QUORUMFS" scrub --json "$mnt")" '"mended_rows": 0' "the replicas agree on the past"
 
+mended=$(status_number mended_records) # whoever meets such a row mends it, also before the scrub
 set_state 1 down
 sqlite3 "$store/node-1/replica.db" "update record set data = 'rot' where dir like '/past/%' and kind = 1 and rowid % 3 = 0"
 set_state 1 up
 within 120 is_healthy
-mended=$("$QUORUMFS" scrub --json "$mnt" | jq .mended_rows)
-passes "past versions that rot are mended" test "$mended" -gt 0
+"$QUORUMFS" scrub "$mnt" >/dev/null
+passes "past versions that rot are mended" test "$(status_number mended_records)" -gt "$mended"
 check_anew "and are right"
 unmount_store
 finish

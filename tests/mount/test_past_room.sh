@@ -3,10 +3,7 @@
 # OVERWRITE_SECONDS=300 runs it for minutes.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
-disk=$work/disk
-mkdir "$disk"
-mount -t tmpfs -o size=120m none "$disk" 2>/dev/null || { skip "needs the right to mount a tmpfs"; finish; exit; }
-store=$disk/store
+mount_shared_disk 120m
 mount_store history_step=200 || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 random_bytes 1000000 >"$work/value"
@@ -29,10 +26,17 @@ overwrite() { # FLAGS OF DD
 }
 overwrite
 is $? 0 "one key of 1 MB is overwritten on a small disk, with a node down: no ENOSPC"
-overwrite conv=notrunc
+overwrite_in_place() { # a slow machine takes longer for as many moments as fill the disk
+  for _ in 1 2 3 4 5 6 7 8; do
+    overwrite conv=notrunc || return 1
+    ! grep -q "automatic moments end" "$work/log" || break
+  done
+}
+overwrite_in_place
 is $? 0 "nor when it is written in place"
 has "$(cat "$work/log")" "automatic moments end" "moments had to end for that"
 passes "some are left" test "$(ls "$at" | wc -l)" -gt 0
+within 60 test -e "$at/-0s" # no two moments have the same second, so their times may be ahead of the clock
 passes "and are whole" cmp "$at/-0s/hot" "$work/value"
 set_state 5 up
 within 60 is_up 5

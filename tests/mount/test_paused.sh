@@ -2,7 +2,9 @@
 # Goal: the daemon stands still for longer than any request may take, as on a machine that is paused: when it goes on, no node is
 # taken for silent, and no request fails.
 . "$(dirname "$0")/../lib/tap.sh"
-mount_store timeout=2000 || exit 1
+timeout_s=5 # a node whose disk is slow for half of it is given up, pause or not
+! is_over_etcd || timeout_s=2
+mount_store timeout=$((timeout_s * 1000)) || exit 1
 passes "settled" within 60 is_settled
 
 cat >"$work/writer.py" <<'END'
@@ -26,6 +28,7 @@ END
 python3 "$work/writer.py" "$mnt/key" "$work/stop" "$work/done" "$work/errors" &
 writer=$!
 rounds() { wc -l <"$work/done"; }
+export before
 went_on() { [ "$(rounds)" -ge $((before + 20)) ]; }
 is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
 for round in $(seq "$(scaled 4)"); do
@@ -33,7 +36,7 @@ for round in $(seq "$(scaled 4)"); do
   passes "$round: traffic" within 60 went_on
   kill -STOP "$daemon"
   within 10 is_stopped
-  sleep 4 # the pause itself: two timeouts
+  sleep $((2 * timeout_s)) # the pause itself: two timeouts
   kill -CONT "$daemon"
   before=$(rounds)
   passes "$round: it goes on after the pause" within 60 went_on

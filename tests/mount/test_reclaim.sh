@@ -3,7 +3,8 @@
 # crash or while a node was away, give their space back.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-store_options=store=$store,history=0 # rows are counted
+# Rows are counted. The collector passes over a value while its time of reading is being stored, and comes again a minute later.
+store_options=store=$store,history=0,noatime
 mount_store || exit 1
 
 chunks() { # in all replicas together
@@ -43,7 +44,7 @@ mount_store || exit 1
 within 60 all_up
 rm -f "$mnt/8" "$mnt/staged"
 live=$((6 * 16 * 3))
-passes "gc runs" "$QUORUMFS" gc "$mnt"
+passes "gc runs" within 60 "$QUORUMFS" gc "$mnt" # it exits 1 while data is on the move after a start
 within 60 chunks_are "$live" && ok "gc leaves the rows that the values need" || not_ok "gc leaves the rows that the values need" "$(chunks), not $live"
 is "$(cat "$mnt/1" "$mnt/4" | tr -d b | wc -c)" 0 "what was overwritten is whole"
 is "$(dd if="$mnt/5" bs=65536 skip=3 count=1 status=none | tr -d c | wc -c)" 0 "what was changed in place is whole"
@@ -72,6 +73,6 @@ for life in 1 2 3; do
 done
 is "$(for life in 1 2 3; do dd if="$mnt/5" bs=65536 skip="$life" count=1 status=none | head -n 1; done | tr '\n' ' ')" \
   "1 2 3 " "changes of several lives are there"
-passes "gc runs once more" "$QUORUMFS" gc "$mnt"
+passes "gc runs once more" within 60 "$QUORUMFS" gc "$mnt"
 within 60 chunks_are "$live" && ok "and nothing else is" || not_ok "and nothing else is" "$(chunks), not $live"
 finish

@@ -4,7 +4,8 @@
 WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-480}
 . "$(dirname "$0")/../lib/tap.sh"
 # Under load a node may be slow; that is not what is tested here.
-mount_store timeout=30000 || exit 1
+request_timeout_ms=30000
+mount_store || exit 1
 
 rename2() { python3 - "$@" <<'END'
 import ctypes, errno, os, sys
@@ -179,7 +180,7 @@ for round in $(seq "$(scaled 8)"); do
   sleep "0.0$((RANDOM % 6))"
   kill_daemon
   wait "$mover" 2>/dev/null
-  mount_store timeout=30000 || exit 1
+  mount_store || exit 1
   [ -d "$mnt/k0" ] && [ -d "$mnt/k1" ] && both=$((both + 1))
   at=$mnt/k0
   [ -d "$at" ] || at=$mnt/k1
@@ -197,7 +198,7 @@ changed=$(stat -c %Y "$mnt/t1")
 mv "$mnt/t1" "$mnt/t3"
 mv "$mnt/t2" "$mnt/t1"
 unmount_store
-mount_store timeout=30000 || exit 1
+mount_store || exit 1
 is "$(stat -c %Y "$mnt/t3") $(date -d "$(stat -c %y "$mnt/t1")" '+%F %T')" "$changed 2001-02-03 04:05:06" \
   "a directory's times stay its own when another one takes its name"
 
@@ -227,7 +228,7 @@ mkdir "$mnt/nested"
 is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" "$(scaled 8)" 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
 nested=$(find "$mnt/nested" | sort)
 unmount_store
-mount_store timeout=30000 || exit 1
+mount_store || exit 1
 is "$(find "$mnt/nested" | sort)" "$nested" "what is seen then is what is stored"
 rm -rf "$mnt/nested"
 
@@ -241,7 +242,7 @@ passes "in one step" not test -e "$mnt/many"
 
 unmount_store
 load_store $((2 * names + 1)) || exit 1
-mount_store timeout=2000 || exit 1
+mount_store || exit 1
 is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with twice as many files is renamed"
 is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) "all of it"
 

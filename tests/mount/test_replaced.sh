@@ -64,7 +64,9 @@ for nodes in "1 2" "3 1 5" "1 2 3 4 5"; do
   mount_store || exit 1
   serves_all "directories of $nodes exchanged at rest"
   read -ra back < <(printf '%s\n' "${some[@]}" | tac | xargs)
+  kill -STOP "$daemon" # a node that looks between two moves finds no directory, and makes a new one
   rotate "${back[@]}"
+  kill -CONT "$daemon"
   all=$((all + ${#some[@]}))
   passes "directories of $nodes put back while it runs: each node finds its own" within 60 "$look" "$all"
   serves_all "directories of $nodes put back while it runs"

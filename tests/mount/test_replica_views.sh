@@ -112,9 +112,7 @@ is "$(diff -r --no-dereference "$(view 1)" "$(view 3)"; ls "$(view 1)/fs/later")
 is "$(ls -A "$mnt" | tr '\n' ' ')" "fs symlink " "the views are never listed"
 is "$(ls "$mnt/.quorumfs/nodes/1" | tr '\n' ' ')" "delay drop keys state " "but by name"
 
-# A damaged row is not shown as if it were good.
-set_state 2 up
-within 60 is_up 2
+# A damaged row is not shown as if it were good. Node 2 stays down: the repair after its return might mend the row first.
 echo precious >"$mnt/precious"
 within 60 is_settled
 is "$(sqlite3 -cmd '.timeout 60000' "$store/node-1/replica.db" \

@@ -40,7 +40,7 @@ END
 delete_and_collect() { # DIRECTORY
   find "$mnt/$1" -type f -delete
   is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: $keys keys are deleted"
-  "$QUORUMFS" gc "$mnt" >/dev/null
+  within 60 "$QUORUMFS" gc "$mnt" # it exits 1 while data is on the move after a node's return
   is "$(in_all "kind = 0 and substr(dir, 1, 1) <> '/'")" 0 "$1: no tombstone is left in any replica"
 }
 stays_deleted() { # DIRECTORY NODE
@@ -48,7 +48,7 @@ stays_deleted() { # DIRECTORY NODE
   is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: none of the keys is listed"
   is "$(count_readable "$1")" 0 "$1: none is found by name"
   within 60 is_settled
-  is "$(in_all "dir = '$1' and kind = 1")" 0 "$1: none is in any replica"
+  is "$(in_all "dir = '$(dir_of "$1")' and kind = 1")" 0 "$1: none is in any replica"
   is "$(find "$mnt/kept" -type f | wc -l)" "$keys" "$1: what was not deleted is there"
   agreement 3 "$1: all owners hold the same rows"
 }

@@ -80,8 +80,19 @@ def new_files_are_not_asked_for():
     os.rmdir("asked")
 
 
+def made_and_written():
+    """None: this machine paused for so long that the file may have been stored empty."""
+    began = time.monotonic()
+    got = changes(write, "new", b"n")
+    if len(got) == 1 or time.monotonic() - began < 1:
+        return got
+    os.unlink("new")
+    return None
+
+
 def puts():
     one = b"1" * ONE_PUT_MAX
+    write("k", b"old")  # a new file is stored empty if its first write is late
     point(changes(write, "k", one) == ["put k"], "a write(2) of 1,044,480 bytes is one put")
     point(changes(write, "k", b"+" * ONE_PUT_MAX, os.O_WRONLY | os.O_APPEND) == ["put k"]
           and read("k") == one + b"+" * ONE_PUT_MAX, "so is one that appends")
@@ -90,7 +101,7 @@ def puts():
     fd = os.open("k", os.O_WRONLY)
     point(changes(os.pwrite, fd, b"in place", 1000000) == ["put k"], "a write in place is one put")
     os.close(fd)
-    point(changes(write, "new", b"n") == ["put new"], "making a file and writing it is one put")
+    point(unless_paused(made_and_written) == ["put new"], "making a file and writing it is one put")
     if not os.environ.get("OVER_ETCD"):
         new_files_are_not_asked_for()
     before = len(events())
@@ -397,10 +408,21 @@ def changed_before_the_first_write():
     os.unlink("k")
 
     directory = os.open(".", os.O_RDONLY)
-    fd = os.open("lock", WHOLE)
-    got = changes(os.fsync, directory)
+
+    def synced():
+        """None: this machine paused for so long that the file may have been stored by itself."""
+        began = time.monotonic()
+        fd = os.open("lock", WHOLE)
+        got = changes(os.fsync, directory)
+        took = time.monotonic() - began
+        os.close(fd)
+        if got or took < 1:
+            return got
+        os.unlink("lock")
+        return None
+
+    got = unless_paused(synced)
     point(got == ["put lock"], "the fsync of a directory stores the files made in it, also those that are open and empty", got)
-    os.close(fd)
     before = len(events())
     fd = os.open("lock2", WHOLE)
     while len(events()) == before:
@@ -412,8 +434,8 @@ def changed_before_the_first_write():
 
 def beside_writers():
     write("emptied", b"hello")
+    began = time.monotonic()  # the 0.1 s count from the open on
     fd = os.open("emptied", os.O_WRONLY | os.O_TRUNC)
-    began = time.monotonic()
     sizes = os.fstat(fd).st_size, os.lseek(fd, 0, os.SEEK_END), os.stat("emptied").st_size
     before = read("emptied")
     others = subprocess.run(["stat", "-c", "%s %b", "emptied"], stdout=subprocess.PIPE).stdout

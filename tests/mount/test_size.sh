@@ -69,11 +69,13 @@ is "$(used)" "$(sum)" "the count is exact"
 # It is counted on by the nodes.
 kill_daemon
 mount_store size=2M || exit 1
-is "$(used)" "$(sum)" "after kill -9, too"
 is "$(space | cut -d' ' -f1,3)" "2097152 0" "with a limit that is lower than what there is"
 is "$(health)" "CANNOT WRITE: the values take all of size=; deletes go on, and make room
 2" "status says so"
 fails_with 1 "$full" "nothing can be added" "$QUORUMFS" put "$mnt/new" x
+counts_right() { is_settled && [ "$(used)" = "$(sum)" ]; }
+within 60 counts_right # a start may have to bring the last writes to their third holder
+is "$(used)" "$(sum)" "the count is exact after kill -9, too"
 passes "but values be replaced by less" bash -c 'echo x >"$1/large"' - "$mnt"
 set_state 2 crash
 rm "$mnt"/p1.*
@@ -82,7 +84,6 @@ within 60 is_settled
 is "$(used)" "$(sum)" "a node that is away does not make the values less"
 set_state 2 up
 within 60 is_up 2
-counts_right() { is_settled && [ "$(used)" = "$(sum)" ]; }
 passes "a node comes and goes: what it missed is counted once" within 60 counts_right
 unmount_store
 mount_store || exit 1

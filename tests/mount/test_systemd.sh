@@ -56,6 +56,7 @@ else
   wait "$daemon"
   is "$?" 0 "it ends on SIGTERM, also while a file is open"
   exec 8<&-
+  within 60 grep -qx STOPPING=1 "$work/told" # the listener may be late
   is "$(cat "$work/told")" "listening
 READY=1
 STOPPING=1" "and tells that it ends"
@@ -70,6 +71,7 @@ unmount_store
 # In the background the daemon is a child of what systemd started, which alone knows when it is ready.
 NOTIFY_SOCKET=@quorumfs-test-$$ "$QUORUMFS" mount -q -o "store=$store" "$mnt"
 "$QUORUMFS" umount "$mnt"
+within 60 grep -qx STOPPING=1 "$work/told2"
 is "$(tail -n +2 "$work/told2")" "READY=1
 STOPPING=1" "a mount in the background tells nothing"
 stop_listening

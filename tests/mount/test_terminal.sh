@@ -29,15 +29,16 @@ mark() {
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || exit 1
 for ((i = 0; i < 60; i++)); do head -c 400000 /dev/urandom >"$mnt/k$i"; done
 if [ -n "${listener-}" ]; then
-  passes "in the background messages go to the system's log" within 60 grep -Eq 'quorumfs\[[0-9]+\]: serving ' "$work/system"
+  ours="quorumfs[$(status_number pid)]: " # the daemons of other tests write there, too
+  passes "in the background messages go to the system's log" within 60 grep -qF "${ours}serving " "$work/system"
   "$QUORUMFS" nodes "$mnt" 2 down >/dev/null
   echo x >"$mnt/while-away"
   mark 1
-  before=$(wc -l <"$work/system")
+  before=$(grep -cF "$ours" "$work/system")
   for ((i = 0; i < 50; i++)); do echo x >"$mnt/while-away"; done
   mark 2
   # Something else may be told meanwhile.
-  passes "a node that is away is not told of again and again" test "$(wc -l <"$work/system")" -le $((before + 10))
+  passes "a node that is away is not told of again and again" test "$(grep -cF "$ours" "$work/system")" -le $((before + 10))
   "$QUORUMFS" nodes "$mnt" 2 up >/dev/null
   within 60 is_up 2
   kill "$listener"

@@ -25,24 +25,36 @@ passes "tar kept the modes" test -x "$work/back/src/deep/er/run"
 passes "tar kept the times" test "$(stat -c %.9Y "$work/tree/doc/blob")" = "$(stat -c %.9Y "$mnt/tar/doc/blob")" -o \
   "$(stat -c %Y "$work/tree/doc/blob")" = "$(stat -c %Y "$mnt/tar/doc/blob")"
 
-# A backup beside `>`.
+# A backup beside `>`. One that writes nothing for 0.1 s has emptied its file (fs/doc/files.md).
 mkdir "$mnt/busy" "$work/packed"
 rewrite() {
-  local i
+  local i began ended
   while [ ! -e "$work/enough" ]; do
-    for i in 1 2 3 4 5 6 7 8; do printf 'begin %0*d end\n' $((1 + RANDOM % 900)) 0 >"$mnt/busy/$i"; done
+    for i in 1 2 3 4 5 6 7 8; do
+      began=${EPOCHREALTIME/[.,]/}
+      printf 'begin %0*d end\n' $((1 + RANDOM % 900)) 0 >"$mnt/busy/$i"
+      ended=${EPOCHREALTIME/[.,]/}
+      [ $((ended - began)) -lt 100000 ] || echo "$i $began $ended" >>"$work/pauses"
+    done
   done
 }
 for i in 1 2 3 4 5 6 7 8; do echo "begin 0 end" >"$mnt/busy/$i"; done
+touch "$work/pauses" "$work/broken"
 rewrite & writer=$!
-broken=
 for ((i = 0; i < 30; i++)); do
+  began=${EPOCHREALTIME/[.,]/}
   tar -C "$mnt/busy" -cf "$work/busy.tar" . 2>/dev/null || continue
+  ended=${EPOCHREALTIME/[.,]/}
   tar -C "$work/packed" -xf "$work/busy.tar"
-  broken+=$(grep -LE '^begin 0+ end$' "$work"/packed/*)
+  (cd "$work/packed" && grep -LE '^begin 0+ end$' -- * | xargs -r stat -c "%n %s $began $ended") >>"$work/broken"
 done
 : >"$work/enough"
 wait "$writer"
+paused() { awk -v name="$1" -v from="$2" -v to="$3" '$1 == name && $2 <= to && $3 >= from { found = 1 } END { exit !found }' "$work/pauses"; }
+broken=
+while read -r name size began ended; do
+  [ "$size" = 0 ] && paused "$name" "$began" "$ended" || broken+="$name: $size bytes; "
+done <"$work/broken"
 is "$broken" "" "whatever tar packs beside \`>\` and does not complain of is whole"
 
 passes "cp -a" cp -a "$work/tree/src" "$mnt/copied"

@@ -20,8 +20,14 @@ done 2>/dev/null &
 others=$!
 
 # ---- plain text ----
-"$QUORUMFS" top -n 2 -d 0.5 "$mnt" >"$work/frames"
-is "$? $(grep -c '^HEALTHY: all 5 nodes are up' "$work/frames")" "0 2" "-n 2 prints two frames of plain text"
+# Frames have no puts if the writer stood still meanwhile.
+frames_have_puts() {
+  "$QUORUMFS" top -n 2 -d 0.5 "$mnt" >"$work/frames"
+  ended=$?
+  [ "$ended" -ne 0 ] || grep -Eq '^put +[1-9]' "$work/frames"
+}
+within 60 frames_have_puts
+is "$ended $(grep -c '^HEALTHY: all 5 nodes are up' "$work/frames")" "0 2" "-n 2 prints two frames of plain text"
 passes "with operations a second and how long they take" grep -Eqx 'put +[1-9][0-9.]* +[0-9.]+ [um]?s +[0-9.]+ [um]?s' "$work/frames"
 passes "with the nodes" grep -Eq '^5 +up ' "$work/frames"
 passes "with the busiest key first" grep -Eq -A1 '^a second  busiest keys' "$work/frames"
@@ -69,7 +75,11 @@ set_state 5 up
 within 60 is_up 5
 
 # What was written, as it is.
-on_terminal() { timeout 60 script -qec "stty rows 24 cols 80; '$QUORUMFS' top -d 0.2 '$mnt' & sleep 1; kill \$!; wait" /dev/null </dev/null; }
+on_terminal() {
+  timeout 60 script -qec "stty rows 24 cols 80; '$QUORUMFS' top -d 0.2 '$mnt' &
+    until grep -q HEALTHY '$work/shown'; do sleep 0.05; done; kill \$!; wait" /dev/null </dev/null >"$work/shown"
+  cat "$work/shown"
+}
 if command -v script >/dev/null; then
   passes "there are colours" grep -q "$esc\[32mHEALTHY" <(on_terminal)
   is "$(NO_COLOR=1 on_terminal | grep -c "$esc\[[0-9;]*[1-9]m")" 0 "and none with NO_COLOR"

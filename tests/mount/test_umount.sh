@@ -2,11 +2,12 @@
 # Goal: status and umount never hang: they name the process that is silent, or that keeps the mount in use, and what ends that.
 # And a daemon that ends unmounts its own mount alone, whatever has taken its place.
 . "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
 
 mount_store || exit 1
 kill -STOP "$daemon"
 is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
-within 10 is_stopped
+within 60 is_stopped
 silent="$mnt: its daemon, process $daemon, is stopped; 'kill -CONT $daemon' lets it go on, 'kill -9 $daemon' ends it"
 fails_with 3 "$silent" "status of a stopped daemon" "$QUORUMFS" status "$mnt"
 fails_with 1 "$silent" "the table of its nodes" "$QUORUMFS" nodes "$mnt"
@@ -52,7 +53,7 @@ mkdir "$mnt/dir"
 tail -f "$mnt/.quorumfs/status" >/dev/null 2>&1 &
 reader=$!
 has_it_open() { grep -q "$mnt" <(readlink "/proc/$reader"/fd/*); }
-within 10 has_it_open
+within 60 has_it_open
 fails_with 1 "is in use by process $reader (tail, in $mnt/.quorumfs/status)" "umount names who has a file open" "$QUORUMFS" umount "$mnt"
 kill "$reader"
 wait "$reader" 2>/dev/null
@@ -64,7 +65,7 @@ fi
 (cd "$mnt/dir" && exec sleep 1000) &
 worker=$!
 works_there() { [ "$(readlink "/proc/$worker/cwd")" = "$mnt/dir" ] && [ "$(cat "/proc/$worker/comm")" = sleep ]; }
-within 10 works_there
+within 60 works_there
 fails_with 1 "is in use by process $worker (sleep, in $mnt/dir)" "and who works there" "$QUORUMFS" umount "$mnt"
 kill "$worker"
 wait "$worker" 2>/dev/null
@@ -73,7 +74,7 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   unshare -m --propagation private sleep 1000 &
   worker=$!
   is_apart() { [ "$(cat "/proc/$worker/comm")" = sleep ]; }
-  within 10 is_apart
+  within 60 is_apart
   fails_with 1 "another mount namespace, that of process $worker, still has it; 'nsenter -t $worker -m umount $mnt' ends that" \
     "umount names another mount namespace that has the mount" "$QUORUMFS" umount "$mnt"
   fails_with 2 "(process $daemon); 'kill $daemon' unmounts it and ends it" "mount names the way out, too" "$QUORUMFS" mount -o "store=$store" "$mnt"
@@ -103,7 +104,7 @@ fails_with 2 "(process $daemon), on $mnt; a second store has a directory of its 
 echo x >"$mnt/k"
 tail -f "$mnt/k" >/dev/null 2>&1 &
 reader=$!
-within 10 has_it_open
+within 60 has_it_open
 "$QUORUMFS" umount --lazy "$mnt"
 if grep -qs fuse_connection "/proc/$daemon"/fdinfo/*; then
   fails_with 2 "which was detached while in use by process $reader (tail, in " "or with who keeps it" "$QUORUMFS" mount -o "store=$store" "$mnt"
@@ -116,7 +117,7 @@ passes "its daemon ends with the last file" within 60 dead "$daemon"
 
 mount_store || exit 1
 kill -STOP "$daemon"
-within 10 is_stopped
+within 60 is_stopped
 "$QUORUMFS" umount --lazy "$mnt" 2>/dev/null
 fails_with 2 "(process $daemon), which is stopped; 'kill -CONT $daemon' lets it go on" "or that its daemon is stopped" \
   "$QUORUMFS" mount -o "store=$store" "$mnt"

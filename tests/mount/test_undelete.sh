@@ -127,7 +127,7 @@ for signal in KILL TERM; do
   within 60 has_begun
   kill -$signal $! 2>/dev/null
   wait $! 2>/dev/null
-  [ $signal = TERM ] || rm -rf "$mnt"/.undelete-*
+  [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-* # a write of who was killed may still take place
 done
 is "$(find "$mnt" -name '.undelete-*')" "" "a command that is asked to end leaves no draft"
 undelete "$mnt/many" --at many >/dev/null

@@ -87,6 +87,7 @@ fi
 chmod 600 "$work/dev/fuse"
 mount --bind "$work/dev/fuse" /dev/fuse
 kv=$work/home/kv
+patient=timeout=$request_timeout_ms
 fails_with 2 "chmod 666 /dev/fuse" "where /dev/fuse forbids it, it says how to allow it" \
   "${as_user[@]}" "$QUORUMFS" mount -c "$kv"
 is "$(ls -A "$work/home")" "" "and makes nothing"
@@ -96,7 +97,7 @@ if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
 fi
 fails_with 2 "fusermount3 is missing" "without fusermount3 it says what to install" \
   "${as_user[@]}" env PATH=/nonexistent "$QUORUMFS" mount -c "$kv"
-passes "an ordinary user mounts" "${as_user[@]}" "$QUORUMFS" mount -c "$kv"
+passes "an ordinary user mounts" "${as_user[@]}" "$QUORUMFS" mount -c -o "$patient" "$kv"
 user_pid() { "${as_user[@]}" sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$kv/.quorumfs/status.json"; }
 user_pid >>"$work/pids"
 passes "writes" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
@@ -108,7 +109,7 @@ passes "switches nodes" "${as_user[@]}" bash -c "echo down > '$kv/.quorumfs/node
 is "$(stat -c %U "$work/home/.local/share/quorumfs/default")" nobody "the store is below the user's home"
 passes "unmounts" "${as_user[@]}" "$QUORUMFS" umount "$kv"
 passes "it is gone" not is_mounted "$kv"
-passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount "$kv"
+passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 pid=$(user_pid)
 echo "$pid" >>"$work/pids"
 kill -KILL "$pid"
@@ -124,7 +125,7 @@ user_pid >>"$work/pids"
 is "$("${as_user[@]}" cat "$kv/k")" mine "with the value"
 passes "unmounts" "${as_user[@]}" "$QUORUMFS" umount "$kv"
 
-passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount "$kv"
+passes "mounts again" "${as_user[@]}" "$QUORUMFS" mount -o "$patient" "$kv"
 former=$(user_pid)
 echo "$former" >>"$work/pids"
 "${as_user[@]}" tail -f "$kv/k" >/dev/null 2>&1 &
@@ -132,7 +133,7 @@ reader=$!
 has_it_open() { readlink "/proc/$reader"/fd/* | grep -qxF "$kv/k"; }
 within 60 has_it_open
 passes "detaches a mount in use" "${as_user[@]}" "$QUORUMFS" umount --lazy "$kv"
-passes "mounts another store there" "${as_user[@]}" "$QUORUMFS" mount -o "store=$work/home/other" "$kv"
+passes "mounts another store there" "${as_user[@]}" "$QUORUMFS" mount -o "store=$work/home/other,$patient" "$kv"
 user_pid >>"$work/pids"
 kill -TERM "$former"
 within 60 dead "$former"

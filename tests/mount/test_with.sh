@@ -8,7 +8,7 @@ is_clean() { [ -z "$(ls -A "$TMPDIR")" ] && ! grep -q " $TMPDIR/" /proc/self/mou
 is "$("$QUORUMFS" with sh -c 'echo blue >$QUORUMFS/colour && cat $QUORUMFS/colour')" blue "the command finds its store in \$QUORUMFS"
 passes "and nothing is left" is_clean
 mount_store nodes=1 || exit 1
-is "$("$QUORUMFS" with sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' "$QUORUMFS")" 5 \
+is "$("$QUORUMFS" with -o timeout=30000 sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' "$QUORUMFS")" 5 \
   "there commands without a path mean that one, whatever else is mounted"
 is "$("$QUORUMFS" with sh -c 'unset QUORUMFS; "$0" nodes 2>&1' "$QUORUMFS" | grep -F "$TMPDIR")" "" "elsewhere they count only those that stay"
 unmount_store
@@ -24,13 +24,14 @@ passes "what the command left running in the mount keeps nothing there" is_clean
 kill "$(cat "$work/sleeper")"
 
 # start_waiting: a command that runs until it is killed; its pid and the daemon's are in $with and $served.
+find_command() { command=$(pgrep -P "$with" -x sleep); }
 start_waiting() {
   rm -f "$work/ready"
   "$QUORUMFS" with sh -c 'echo x >$QUORUMFS/k; echo ready >"$0"; exec sleep 1000' "$work/ready" &
   with=$!
   within 60 test -e "$work/ready"
   served=$(cat "$TMPDIR"/quorumfs-*/store/lock)
-  command=$(pgrep -P "$with" -x sleep)
+  within 60 find_command # it is ready before it becomes sleep
 }
 start_waiting
 kill -TERM "$with"

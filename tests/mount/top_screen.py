@@ -151,12 +151,12 @@ class Run:
         elif name == "run":
             return subprocess.run(["bash", "-c", value], check=False).returncode == 0
         elif name == "stopped":
-            return self.until(lambda: self.stopped) and self.is_restored()
+            return self.until(lambda: self.stopped) and self.until(self.is_restored)  # its last bytes may be unread
         elif name == "end":
             if not self.until(lambda: self.status is not None):
                 return False
             code = os.waitstatus_to_exitcode(self.status)
-            return value == (signal.Signals(-code).name if code < 0 else str(code)) and self.is_restored()
+            return value == (signal.Signals(-code).name if code < 0 else str(code)) and self.until(self.is_restored)
         return True
 
 

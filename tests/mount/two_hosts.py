@@ -342,11 +342,16 @@ def events(a, b):
 def whole_values(a, b):
     """beside `echo >` and renames a reader gets whole values, and no error"""
     (a / "f").write_bytes(b"0\n")
+    caches = "never stale: read leases" in (b.parent / ".quorumfs/status").read_text()
     script = "for i in {1..30}; do echo 0 >$0/f; echo 111 >$0/f; echo 22 >$0/g; mv $0/g $0/f; done"
     with subprocess.Popen(["bash", "-ec", script, a]) as writer:
         seen = set()
         while writer.poll() is None:
-            seen.add(outcome((b / "f").read_bytes))
+            began = time.monotonic()
+            got = outcome((b / "f").read_bytes)
+            # A `>` waits only 0.5 s for a reader of the kernel's cache (many-machines.md).
+            if not (caches and isinstance(got, bytes) and time.monotonic() - began >= 0.5):
+                seen.add(got)
     same((writer.returncode, seen - {b"0\n", b"111\n", b"22\n"}), (0, set()))
 
 
