@@ -133,6 +133,10 @@ enum {
    * the same file (qfs_is_same_file) stays one. QFS_EXISTS: a value would replace a hard link to
    * another file; import a tombstone first. QFS_NOT_EMPTY: it would replace such a directory. */
   QFS_WRITE_IMPORT = 1 << 20,
+  /* Bytes within a chunk may be stored as a patch, without the rest of the chunk. `is_patched` tells
+   * whether some were. Each patch slows reads until the chunk is written without this flag, or
+   * joined (QFS_SETATTR_JOIN). For the embedded engine only. */
+  QFS_WRITE_PATCH = 1 << 21,
 };
 /* The file keeps its timestamp and times, and has to have the number of `version`: QFS_STALE. The
  * new name replaces a file or tombstone that is older than `version`; else `superseded`. */
@@ -145,6 +149,9 @@ enum {
   QFS_SETATTR_LATER_WINS = 1 << 1, /* nothing changes if both mtime and ctime are later already */
   /* only if the extended attributes are `xattrs`: QFS_STALE, `record` */
   QFS_SETATTR_IF_XATTRS = 1 << 2,
+  /* Without a `mask`: the chunks of the `length` bytes at `offset`, 1 MiB at most, are stored anew
+   * with their patches in them. No byte, time or timestamp changes, and nobody is told. */
+  QFS_SETATTR_JOIN = 1 << 3,
 };
 
 enum {
@@ -284,6 +291,7 @@ struct QfsRequest {
   QfsRecord *record; /* READ, SEEK: input */
   QfsRecord *replaced;
   gboolean superseded;
+  gboolean is_patched; /* QFS_WRITE_PATCH */
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;
@@ -301,6 +309,10 @@ void qfs_request_free(QfsRequest *request); /* accepts NULL */
 /* Does it only note that a value was read? */
 static inline gboolean qfs_is_note_of_reading(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
+}
+
+static inline gboolean qfs_is_join(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_SETATTR && (request->flags & QFS_SETATTR_JOIN) != 0;
 }
 
 /* Does it give a value all its bytes anew? */

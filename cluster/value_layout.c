@@ -230,11 +230,30 @@ QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size) {
   return plan;
 }
 
+QfsPlan *qfs_plan_join(const QfsRecord *base, guint64 offset, guint64 length) {
+  QfsPlan *plan = plan_new();
+  plan->size = base->attr.size;
+  plan->tail_offset = base->tail_offset;
+  plan->tail = g_bytes_ref(base->tail);
+  plan->needs_object = plan->tail_offset > 0;
+  for (guint64 at = offset; at < MIN(offset + length, base->tail_offset);
+       at += QFS_CHUNK_SIZE - at % QFS_CHUNK_SIZE)
+    chunk_at(plan, at / QFS_CHUNK_SIZE, base->tail_offset);
+  find_needs(plan, base, base->tail_offset);
+  return plan;
+}
+
 void qfs_plan_relayout(QfsPlan *plan, const QfsRecord *base) {
   guint64 kept = MIN(base->tail_offset, plan->tail_offset);
   for (guint64 index = 0; index * QFS_CHUNK_SIZE < kept; index++)
     chunk_at(plan, index, base->tail_offset);
   find_needs(plan, base, base->tail_offset);
+}
+
+gboolean qfs_plan_is_patch(const QfsPlanChunk *chunk, gsize stored) {
+  return chunk->need_base && chunk->n_parts == 1 && chunk->cut == QFS_CHUNK_SIZE &&
+         chunk->part[0].offset + g_bytes_get_size(chunk->part[0].bytes) <=
+             MIN(stored, chunk->base_max);
 }
 
 gboolean qfs_plan_wants_row(const QfsPlan *plan, const QfsPlanChunk *chunk) {

@@ -52,10 +52,14 @@ QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size);
 /* The bytes [offset, offset + length) become zeros, holes where whole chunks do; beyond the end,
  * unless `keep_size`, the value is extended by a hole. */
 QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gboolean keep_size);
+/* The chunks that the `length` bytes at `offset` touch are stored anew, as they are. */
+QfsPlan *qfs_plan_join(const QfsRecord *base, guint64 offset, guint64 length);
 /* The plan of a change of `base` becomes one for a new object: what it left alone is copied. */
 void qfs_plan_relayout(QfsPlan *plan, const QfsRecord *base);
 /* Bytes of the chunk after the change; `base` (NULL: no row) is the data it has now. */
 GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base);
+/* Does part[0] alone change, and lie within the `stored` bytes that the chunk has now? */
+gboolean qfs_plan_is_patch(const QfsPlanChunk *chunk, gsize stored);
 /* Must the row that the chunk has now be read, be it only for its length? */
 gboolean qfs_plan_wants_row(const QfsPlan *plan, const QfsPlanChunk *chunk);
 /* `data` takes the place of `base` (NULL: there is no row, or it was not wanted). */

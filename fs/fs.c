@@ -7,6 +7,7 @@
 #include "fs/kernel/name_limit.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/notify.h"
+#include "fs/kernel/patches.h"
 #include "fs/kernel/paths.h"
 #include "fs/kernel/walks.h"
 #include "fs/ops/ops_control.h"
@@ -247,6 +248,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_inode_table_init(fs);
   fs->past = qfs_past_nodes_new();
   qfs_atime_init(fs, config);
+  fs->patches = qfs_patches_new(fs);
 
   /* Now: later it would ask this daemon. */
   fs->mountpoint =
@@ -392,6 +394,7 @@ void qfs_fs_free(QfsFs *fs) {
     if (fs->is_shared)
       fs->engine->ops->listen(fs->engine, NULL, NULL);
     publish_debts(fs);
+    qfs_patches_join_all(fs->patches);
     qfs_fs_store_dir_times(fs);
     qfs_atime_store_all(fs);
     if (!drain(fs, DRAIN_US)) {
@@ -414,6 +417,7 @@ void qfs_fs_free(QfsFs *fs) {
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->dirty_dirs));
   while (!g_queue_is_empty(&fs->read_inodes))
     qfs_inode_unref_locked(fs, g_queue_pop_head(&fs->read_inodes));
+  qfs_patches_free(fs->patches);
   qfs_inode_table_free(fs);
   qfs_past_nodes_free(fs->past);
   g_queue_clear_full(&fs->lock_owners, g_free);

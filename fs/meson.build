@@ -9,7 +9,7 @@ options_src = files('mount/options.c', 'mount/options_etcd.c', 'mount/option_val
 fs_lib = static_library('fs',
   'fs.c', 'kernel/engine_requests.c', 'kernel/dir_times.c', 'mount/mountpoint.c', 'mount/own_mount.c', 'kernel/session.c', 'util/timer.c', 'kernel/notify.c', 'kernel/paths.c', 'kernel/call.c', 'kernel/inode.c', 'kernel/handle.c', 'kernel/readers_and_truncation.c', 'kernel/pages.c', 'kernel/former.c', 'kernel/direct_map.c',
   'ops/ops_attr.c', 'ops/ops_open.c', 'ops/ops_file.c', 'ops/ops_name.c', 'ops/ops_link.c', 'kernel/names.c', 'kernel/name_count.c', 'ops/ops_dir.c', 'ops/ops_control.c', 'ops/ops_rpc.c', 'ops/ops_keys.c', 'ops/ops_xattr.c',
-  'kernel/atime.c', 'kernel/name_limit.c',
+  'kernel/atime.c', 'kernel/patches.c', 'kernel/name_limit.c',
   'kernel/coherence.c', 'kernel/walks.c', 'kernel/moves.c', 'kernel/following.c', 'kernel/foreign.c', 'ops/ops_lock.c', 'ops/ops_flush.c',
   'ops/ops_space.c', 'util/acl.c', 'kernel/permits.c', 'ops/xattr_stored.c',
   'control/control.c', 'kernel/operations.c', 'kernel/sampler.c', 'kernel/busiest.c', 'control/events.c', 'control/watchers.c', 'control/control_rpc.c', 'control/control_keys.c', 'control/control_status.c', 'control/control_verdict.c', 'control/disks.c', 'control/counters.c', 'util/shell.c', 'control/control_faults.c', 'control/control_metrics.c', 'util/errno_map.c', 'util/log.c', 'util/build_id.c', 'util/log_file.c', 'util/printable.c',

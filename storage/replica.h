@@ -126,15 +126,20 @@ typedef struct {
   QfsView view;
 } QfsNodeMeta;
 
+/* A row of a long value: a whole chunk, or a *patch* of some of its bytes (record.h R5). */
 typedef struct {
   QfsObjectId object;
   guint64 index; /* bytes [index * QFS_CHUNK_SIZE, ...) */
   /* number of the write that brought it (record.h R5); 0: staged */
   guint64 version;
   guint64 seq;
-  GBytes *data; /* at most QFS_CHUNK_SIZE; what is missing reads as zeros; NULL in listings */
+  gboolean is_patch;
+  guint32 offset; /* of a patch: where `data` lies in the chunk; else 0 */
+  GBytes *data;   /* at most QFS_CHUNK_SIZE; what is missing reads as zeros; NULL in listings */
 } QfsChunk;
 
+/* XXH3 over all fields of the row, with `data` for its own. */
+guint64 qfs_chunk_checksum(const QfsChunk *chunk, GBytes *data);
 void qfs_chunk_free(QfsChunk *chunk); /* accepts NULL */
 QfsChunk *qfs_chunk_copy(const QfsChunk *chunk);
 /* By object, index, version: <0, 0, >0. */
@@ -311,8 +316,9 @@ static inline void qfs_replica_close(QfsReplica *replica) {
 }
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsReplica, qfs_replica_close)
 
-/* The newest row of (object, index) that `spans` have; *out_newer (may be NULL): there is none, but
- * some row of a write newer than all of them. */
+/* The bytes that a version with `spans` has at (object, index): its newest whole row, with its later
+ * patches in it. *out_chunk NULL: there is no whole row. *out_newer (may be NULL): there is a row of
+ * a write that is newer than `spans`, so that rows of this version may be gone. */
 gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
                            QfsChunk **out_chunk, gboolean *out_newer, GError **error);
 

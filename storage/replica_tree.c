@@ -83,7 +83,7 @@ static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint6
     if (!qfs_replica_chunk(replica, record->object, index, record->spans, &chunk, &newer_here,
                            error))
       return FALSE;
-    newer = newer || newer_here;
+    newer = newer || (newer_here && chunk == NULL);
     found = found || chunk != NULL;
     if (chunk != NULL)
       put_bytes(buffer, from, to, index * QFS_CHUNK_SIZE, chunk->data, record->tail_offset);

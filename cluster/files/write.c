@@ -230,11 +230,30 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
+/* The new version differs in its spans alone, and by these it is the greater one. */
+static void join_patches(QfsTxn *txn, const QfsName *name) {
+  const QfsRecord *base = name->file;
+  const QfsRequest *request = txn->request;
+  if (base->kind != QFS_KIND_VALUE || request->length == 0 ||
+      request->offset >= base->tail_offset) {
+    leave_as_it_is(txn, base, QFS_OK);
+    return;
+  }
+  QfsRecord *record = qfs_record_copy(base);
+  lay_out(txn, record, base, qfs_plan_join(base, request->offset, request->length));
+  record->attr.holes = base->attr.holes;
+  put_file(txn, name, record, QFS_CHANGE_NONE);
+}
+
 void qfs_rule_setattr(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   QfsName name;
   if (!read_file(txn, &name) || !require_settable(txn, name.file))
     return;
+  if (qfs_is_join(request)) {
+    join_patches(txn, &name);
+    return;
+  }
   const QfsRecord *base = name.file;
   const gboolean is_note = qfs_is_note_of_reading(request);
   const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;

@@ -130,12 +130,13 @@ struct QfsCoordinator {
   } record_cache;
 
   struct {
-    GHashTable *objects;  /* QfsObjectId -> QfsObject */
-    GHashTable *given_up; /* QfsObjectId -> the number of a write that was given up */
-    GHashTable *staged;   /* set of QfsObjectId */
-    GQueue garbage;       /* by seq */
-    gint64 discarded_us;  /* when nodes were last told to discard chunks; 0: never */
-    guint64 extend_above; /* spans that end up to here are not extended */
+    GHashTable *objects;   /* QfsObjectId -> QfsObject */
+    GHashTable *given_up;  /* QfsObjectId -> the number of a write that was given up */
+    GHashTable *staged;    /* set of QfsObjectId */
+    GQueue garbage;        /* by seq */
+    gint64 discarded_us;   /* when nodes were last told to discard chunks; 0: never */
+    guint64 discarded_seq; /* c->last_seq when rows were last discarded, by whomever */
+    guint64 extend_above;  /* spans that end up to here are not extended */
     guint64 next_object;
     guint open_writes; /* have sent chunks, and their record is not at all holders */
   } chunks;

@@ -33,6 +33,7 @@ typedef struct QfsCall QfsCall;
 typedef struct QfsTimer QfsTimer;
 typedef struct QfsNotify QfsNotify;
 typedef struct QfsSession QfsSession;
+typedef struct QfsPatches QfsPatches;
 typedef struct QfsMarks QfsMarks;
 typedef struct QfsWalks QfsWalks;
 
@@ -102,6 +103,7 @@ struct QfsFs {
   guint cached_names; /* constant: how many of them it may know */
   gboolean flush_armed; /* lock: the timer that stores them runs */
   gboolean root_stored; /* lock */
+  QfsPatches *patches;  /* constant */
   /* lock: of QfsInode whose atime is not yet stored (atime.h); each holds a reference */
   GQueue read_inodes;
   guint atimes_in_flight;           /* lock */

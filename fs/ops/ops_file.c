@@ -5,6 +5,7 @@
 #include "fs/kernel/foreign.h"
 #include "fs/kernel/former.h"
 #include "fs/kernel/pages.h"
+#include "fs/kernel/patches.h"
 #include "fs/kernel/readers_and_truncation.h"
 #include "fs/ops/ops_control.h"
 #include "fs/ops/xattr_stored.h"
@@ -378,6 +379,7 @@ static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pi
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
+  qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
     qfs_inode_clear_debts_locked(inode); /* truncations so far are in it */
   if (request->flags & QFS_WRITE_CREATE) {
@@ -458,6 +460,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (handle->flags & (O_SYNC | O_DSYNC))
     request->flags |= QFS_WRITE_DURABLE;
+  qfs_patches_allow_locked(call->fs->patches, inode, request);
   return request;
 }
 

@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -23,6 +24,15 @@
 #define SEND_BYTES (2u << 20)
 /* A file up to this length is believed. */
 #define SIZE_USUAL (G_GUINT64_CONSTANT(1) << 34)
+
+#define SLOT_BYTES 4096
+#define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
+#define SLOT_SHIFT 48
+
+/* B7. */
+typedef struct {
+  guint32 owners[SLOTS]; /* of the patch that begins there; UNKNOWN: none does */
+} Shared;
 
 struct QfsBlocks {
   char *path;
@@ -33,12 +43,16 @@ struct QfsBlocks {
   /* the same file, for what SQLite's VFS can't do; -1: behind another file system layer there is
    * none */
   int fd;
-  gsize unsent;              /* bytes written since the kernel was last told to begin with them */
-  GArray *owners;            /* guint32 of each block of the file: B6 */
-  gboolean is_synced;        /* all that was written is on stable storage */
-  GArray *free, *holes;      /* guint64 blocks: free ones, with space on the disk and without */
-  GArray *leaving, *removed; /* guint64 blocks */
-  gboolean knows_no_holes;   /* the file system */
+  gsize unsent;            /* bytes written since the kernel was last told to begin with them */
+  GArray *owners;          /* guint32 of each block of the file: B6 */
+  gboolean is_synced;      /* all that was written is on stable storage */
+  GArray *free, *holes;    /* guint64 blocks: free ones, with space on the disk and without */
+  GArray *leaving;         /* guint64 blocks */
+  GArray *removed;         /* guint64 places */
+  GHashTable *shared;      /* block -> Shared, of those whose owner is SHARED */
+  guint64 filling;         /* the shared block that takes the next patch ... */
+  guint slots_left;        /* ... in its last so many slots; 0: none does */
+  gboolean knows_no_holes; /* the file system */
   gboolean removes_all;
   gboolean is_searching;
 };
@@ -48,6 +62,7 @@ enum {
   UNKNOWN,
   NOBODY /* free, or on its way there */,
   DISPUTED /* stays as it is until the next opening */,
+  SHARED,
   FIRST_OWNER
 };
 
@@ -61,6 +76,37 @@ static guint32 *owner_at(QfsBlocks *blocks, guint64 block) {
   return &g_array_index(blocks->owners, guint32, block);
 }
 
+static gboolean is_in_slot(guint64 place) {
+  return place >> SLOT_SHIFT != 0;
+}
+
+static guint slot_of(guint64 place) {
+  return is_in_slot(place) ? (guint)((place >> SLOT_SHIFT) - 1) % SLOTS : 0;
+}
+
+static sqlite3_int64 offset_of(guint64 place) {
+  return (sqlite3_int64)(qfs_place_block(place) * QFS_CHUNK_SIZE + slot_of(place) * SLOT_BYTES);
+}
+
+/* NULL: the block is not there, or not shared where the place says so. */
+static guint32 *owner_of_place(QfsBlocks *blocks, guint64 place) {
+  const guint64 block = qfs_place_block(place);
+  if (!is_in_slot(place))
+    return block < blocks->owners->len ? owner_at(blocks, block) : NULL;
+  Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
+  return shared != NULL ? &shared->owners[slot_of(place)] : NULL;
+}
+
+static void set_owner(QfsBlocks *blocks, guint64 block, guint32 owner) {
+  if (*owner_at(blocks, block) == SHARED)
+    g_hash_table_remove(blocks->shared, GUINT_TO_POINTER(block));
+  if (owner == SHARED)
+    g_hash_table_insert(blocks->shared, GUINT_TO_POINTER(block), g_new0(Shared, 1));
+  if (block == blocks->filling)
+    blocks->slots_left = 0;
+  *owner_at(blocks, block) = owner;
+}
+
 QfsBlocks *qfs_blocks_new(const char *dir) {
   QfsBlocks *blocks = g_new0(QfsBlocks, 1);
   blocks->path = g_build_filename(dir, "replica.db-data", NULL);
@@ -71,6 +117,7 @@ QfsBlocks *qfs_blocks_new(const char *dir) {
   blocks->leaving = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->removed = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->owners = g_array_new(FALSE, TRUE, sizeof(guint32));
+  blocks->shared = g_hash_table_new_full(NULL, NULL, NULL, g_free);
   return blocks;
 }
 
@@ -91,6 +138,7 @@ void qfs_blocks_free(QfsBlocks *blocks) {
   g_array_unref(blocks->leaving);
   g_array_unref(blocks->removed);
   g_array_unref(blocks->owners);
+  g_hash_table_unref(blocks->shared);
   g_free(blocks->path);
   g_free(blocks);
 }
@@ -110,11 +158,10 @@ static gboolean open_file(QfsBlocks *blocks) {
 
 GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) {
   const guint64 len = qfs_place_length(place);
-  if (len == 0 || len > QFS_CHUNK_SIZE || qfs_place_block(place) > G_MAXINT32 || !open_file(blocks))
+  if (len == 0 || len > QFS_CHUNK_SIZE || !open_file(blocks))
     return NULL;
   g_autofree guint8 *bytes = g_malloc(len);
-  const int code = blocks->file->pMethods->xRead(
-      blocks->file, bytes, (int)len, (sqlite3_int64)(qfs_place_block(place) * QFS_CHUNK_SIZE));
+  const int code = blocks->file->pMethods->xRead(blocks->file, bytes, (int)len, offset_of(place));
   if (code == SQLITE_OK)
     return g_bytes_new_take(g_steal_pointer(&bytes), len);
   if (code != SQLITE_IOERR_SHORT_READ && out_failed != NULL)
@@ -125,8 +172,7 @@ GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) 
 gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed) {
   const QfsChunk *chunk = &placed->chunk;
   g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, out_failed);
-  return bytes != NULL && placed->checksum == qfs_chunk_checksum(chunk->object, chunk->index,
-                                                                 chunk->version, chunk->seq, bytes);
+  return bytes != NULL && placed->checksum == qfs_chunk_checksum(chunk, bytes);
 }
 
 /* Each block takes memory, and a length costs nothing to who writes it. Twice, for the file may
@@ -184,13 +230,12 @@ static void send_early(QfsBlocks *blocks, gsize written) {
   blocks->unsent = 0;
 }
 
-static gboolean write_at(QfsBlocks *blocks, guint64 block, GBytes *bytes) {
+static gboolean write_at(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
   gsize len;
   gconstpointer data = g_bytes_get_data(bytes, &len);
   g_assert(blocks->is_writer && len > 0 && len <= QFS_CHUNK_SIZE);
   blocks->is_synced = FALSE;
-  if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len,
-                                     (sqlite3_int64)(block * QFS_CHUNK_SIZE)) != SQLITE_OK)
+  if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, offset_of(place)) != SQLITE_OK)
     return FALSE;
   send_early(blocks, len);
   return TRUE;
@@ -199,16 +244,29 @@ static gboolean write_at(QfsBlocks *blocks, guint64 block, GBytes *bytes) {
 gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed) {
   g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, NULL);
   qfs_blocks_found(blocks, &placed->chunk, placed->place);
-  return bytes != NULL && (BROKEN(storage_bytes_not_inherited) ||
-                           write_at(blocks, qfs_place_block(placed->place), bytes));
+  return bytes != NULL &&
+         (BROKEN(storage_bytes_not_inherited) || write_at(blocks, placed->place, bytes));
+}
+
+static guint64 take_slots(QfsBlocks *blocks, gsize len) {
+  const guint n = (guint)((len + SLOT_BYTES - 1) / SLOT_BYTES);
+  if (n > blocks->slots_left) {
+    blocks->filling = take_block(blocks);
+    set_owner(blocks, blocks->filling, SHARED);
+    blocks->slots_left = SLOTS;
+  }
+  const guint64 slot = SLOTS - blocks->slots_left;
+  blocks->slots_left -= BROKEN(storage_patches_overlap) ? 1 : n;
+  return (slot + 1) << SLOT_SHIFT | blocks->filling << 17 | len;
 }
 
 guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk) {
   if (!open_file(blocks))
     return 0;
-  const guint64 block = take_block(blocks), place = block << 17 | g_bytes_get_size(chunk->data);
-  *owner_at(blocks, block) = owner_of(chunk);
-  if (write_at(blocks, block, chunk->data))
+  const gsize len = g_bytes_get_size(chunk->data);
+  const guint64 place = chunk->is_patch ? take_slots(blocks, len) : take_block(blocks) << 17 | len;
+  *owner_of_place(blocks, place) = owner_of(chunk);
+  if (write_at(blocks, place, chunk->data))
     return place;
   qfs_blocks_take_back(blocks, place);
   return 0;
@@ -223,34 +281,54 @@ gboolean qfs_blocks_sync(QfsBlocks *blocks) {
 
 /* ---- which are free ---- */
 
+/* While the search goes on, a row may name a slot that it has not found yet. */
+static gboolean is_deserted(QfsBlocks *blocks, guint64 block) {
+  static const Shared nobody;
+  const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
+  return shared != NULL && (!blocks->is_searching || BROKEN(storage_shared_block_free_early)) &&
+         memcmp(shared, &nobody, sizeof nobody) == 0;
+}
+
+static void leave(QfsBlocks *blocks, guint64 block) {
+  if (*owner_at(blocks, block) == NOBODY)
+    return;
+  set_owner(blocks, block, NOBODY);
+  g_array_append_vals(BROKEN(storage_block_free_at_once) ? blocks->free : blocks->leaving, &block,
+                      1);
+}
+
+static void leave_place(QfsBlocks *blocks, guint64 place) {
+  guint32 *owner = owner_of_place(blocks, place);
+  if (is_in_slot(place) && owner != NULL && *owner != DISPUTED)
+    *owner = UNKNOWN;
+  if (!is_in_slot(place) || is_deserted(blocks, qfs_place_block(place)))
+    leave(blocks, qfs_place_block(place));
+}
+
 void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place) {
   const guint64 block = qfs_place_block(place);
-  *owner_at(blocks, block) = NOBODY;
+  if (is_in_slot(place)) { /* other patches of the block may just have been removed: B1 */
+    leave_place(blocks, place);
+    return;
+  }
+  set_owner(blocks, block, NOBODY);
   g_array_append_val(blocks->free, block);
 }
 
 /* While its owner is unknown the search will tell. */
 void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
-  const guint64 block = qfs_place_block(place);
-  if (block < blocks->owners->len && *owner_at(blocks, block) == owner_of(chunk))
-    g_array_append_val(blocks->removed, block);
+  const guint32 *owner = owner_of_place(blocks, place);
+  if (owner != NULL && *owner == owner_of(chunk))
+    g_array_append_val(blocks->removed, place);
 }
 
 void qfs_blocks_remove_all(QfsBlocks *blocks) {
   blocks->removes_all = TRUE;
 }
 
-static void leave(QfsBlocks *blocks, guint64 block) {
-  if (*owner_at(blocks, block) == NOBODY)
-    return;
-  *owner_at(blocks, block) = NOBODY;
-  g_array_append_vals(BROKEN(storage_block_free_at_once) ? blocks->free : blocks->leaving, &block,
-                      1);
-}
-
 void qfs_blocks_committed(QfsBlocks *blocks) {
   for (guint i = 0; i < blocks->removed->len; i++)
-    leave(blocks, g_array_index(blocks->removed, guint64, i));
+    leave_place(blocks, g_array_index(blocks->removed, guint64, i));
   for (guint64 block = 0; blocks->removes_all && block < blocks->owners->len; block++)
     leave(blocks, block);
   blocks->is_searching = blocks->is_searching && !blocks->removes_all;
@@ -287,19 +365,25 @@ void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
   const guint64 block = qfs_place_block(place);
   if (block >= blocks->owners->len)
     return;
-  guint32 *owner = owner_at(blocks, block);
-  if (*owner == UNKNOWN)
+  const guint32 of_block = *owner_at(blocks, block);
+  if (of_block == UNKNOWN && is_in_slot(place))
+    set_owner(blocks, block, SHARED);
+  else if (is_in_slot(place) ? of_block >= FIRST_OWNER : of_block == SHARED)
+    set_owner(blocks, block, DISPUTED);
+  guint32 *owner = owner_of_place(blocks, place);
+  if (owner != NULL && *owner == UNKNOWN)
     *owner = owner_of(chunk);
-  else if (*owner >= FIRST_OWNER && *owner != owner_of(chunk))
+  else if (owner != NULL && *owner >= FIRST_OWNER && *owner != owner_of(chunk))
     *owner = DISPUTED;
 }
 
 /* What removed them may still come undone by a loss of power. */
 void qfs_blocks_end_search(QfsBlocks *blocks) {
-  for (guint64 block = 0; block < blocks->owners->len; block++)
-    if (*owner_at(blocks, block) == UNKNOWN)
-      leave(blocks, block);
   blocks->is_searching = FALSE;
+  for (guint64 block = 0; block < blocks->owners->len; block++)
+    if (*owner_at(blocks, block) == UNKNOWN ||
+        (*owner_at(blocks, block) == SHARED && is_deserted(blocks, block)))
+      leave(blocks, block);
 }
 
 /* ---- space ---- */

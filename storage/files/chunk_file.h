@@ -4,9 +4,10 @@
  * chunk go to a block of a file beside it, and its row, or its entry in the redo log, has only
  * their *place*.
  *
- * Format: blocks of QFS_CHUNK_SIZE bytes, each with the bytes of one chunk from its start, and
- * nothing else. A place is block << 17 | length, and never 0. What is in a block is verified by who
- * reads it: the chunk's checksum covers its bytes.
+ * Format: blocks of QFS_CHUNK_SIZE bytes, and nothing else. A block has the bytes of one chunk from
+ * its start, or is *shared* by patches: each begins at one of its 16 *slots* of 4 KiB. A place is
+ * (slot + 1) << 48 | block << 17 | length, with 0 for no slot, and never 0. What is in a block is
+ * verified by who reads it: the chunk's checksum covers its bytes.
  *
  * Invariants
  *  B1. A block that a row names, or an entry of the redo log that may yet count, is not written
@@ -24,9 +25,12 @@
  *      disk has left.
  *  B6. A row that was damaged, or that somebody brought back, may name a block of another one. So a
  *      block is free only when the chunk goes that it was written for, as far as that is known.
+ *  B7. Patches fill one shared block after another, so that the disk writes them in one piece. No
+ *      slot is used twice: the block is free when its last patch has gone.
  *
  * Goes through SQLite's default VFS, as the file itself does. Takes four bytes of memory for each
- * block. Threading: one thread at a time per object; a writer and its readers each have their own.
+ * block, and a hundred for a shared one.
+ * Threading: one thread at a time per object; a writer and its readers each have their own.
  */
 #pragma once
 
@@ -34,7 +38,7 @@
 
 G_BEGIN_DECLS
 
-/* Fewer bytes than these stay in the row. */
+/* Fewer bytes than these stay in the row, unless they are a patch: that soon goes again. */
 #define QFS_BLOCKS_MIN_BYTES 4096
 /* 16 MiB. */
 #define QFS_BLOCKS_KEPT 256
@@ -47,7 +51,7 @@ typedef struct {
 } QfsPlaced;
 
 static inline guint64 qfs_place_block(guint64 place) {
-  return place >> 17;
+  return place >> 17 & G_MAXINT32;
 }
 static inline guint64 qfs_place_length(guint64 place) {
   return place & ((1u << 17) - 1);

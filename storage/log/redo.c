@@ -19,8 +19,8 @@
  * mode, uid, gid, nlink, four lengths. */
 #define WIDE 14
 #define FIXED_BYTES (WIDE * 8 + 5 * 4 + 4 * 4)
-/* A chunk is written as a record of this kind: version, seq, -, index, -, checksum, -, -, object
- * (2), place, -; the rest is 0. */
+/* A chunk is written as a record of this kind: version, seq, is_patch, index, offset, checksum,
+ * -, -, object (2), place, -; the rest is 0. */
 #define KIND_CHUNK 255
 /* An intent likewise: id, number of records that follow and are its own (0: it is removed). */
 #define KIND_INTENT 254
@@ -186,7 +186,9 @@ static guint8 *put_chunk(guint8 *out, const QfsPlaced *placed) {
   const QfsChunk *chunk = &placed->chunk;
   const guint64 wide[WIDE] = {[0] = chunk->version,
                               [1] = chunk->seq,
+                              [2] = (guint64)chunk->is_patch,
                               [3] = chunk->index,
+                              [4] = chunk->offset,
                               [5] = placed->checksum,
                               [8] = chunk->object.placement,
                               [9] = chunk->object.unique,
@@ -212,7 +214,9 @@ static void take_chunk(const guint8 **from, GArray *out) {
   const QfsPlaced placed = {
       .chunk = {.version = get_u64(wide),
                 .seq = get_u64(wide + 8),
+                .is_patch = get_u64(wide + 2 * 8) != 0,
                 .index = get_u64(wide + 3 * 8),
+                .offset = (guint32)get_u64(wide + 4 * 8),
                 .object = {.placement = get_u64(wide + 8 * 8), .unique = get_u64(wide + 9 * 8)}},
       .checksum = get_u64(wide + 5 * 8),
       .place = get_u64(wide + 10 * 8)};

@@ -349,14 +349,13 @@ static gboolean has_place(const QfsWriteBuffer *self) {
 static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
   if (self->is_settled || self->is_broken || !has_place(self) ||
       self->staged->chunks->len >= STAGED_MAX_RECORDS || chunk->data == NULL ||
-      g_bytes_get_size(chunk->data) < QFS_BLOCKS_MIN_BYTES)
+      g_bytes_get_size(chunk->data) < (chunk->is_patch ? 1 : QFS_BLOCKS_MIN_BYTES))
     return FALSE;
   QfsPlaced placed = {.chunk = *chunk, .place = qfs_blocks_write(qfs_buffer_blocks(self), chunk)};
   placed.chunk.data = NULL;
   if (placed.place == 0)
     return FALSE;
-  placed.checksum =
-      qfs_chunk_checksum(chunk->object, chunk->index, chunk->version, chunk->seq, chunk->data);
+  placed.checksum = qfs_chunk_checksum(chunk, chunk->data);
   g_array_append_val(self->staged->chunks, placed);
   self->staged_change.chunks++;
   return TRUE;

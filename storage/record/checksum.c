@@ -139,28 +139,26 @@ guint64 qfs_record_head_checksum(const QfsRecord *record, guint64 checksum) {
   return record_sum(record, prefix, sizeof prefix, NULL, 0);
 }
 
-static guint8 *encode_chunk_head(guint8 *out, QfsObjectId object, guint64 index, guint64 version,
-                                 guint64 seq) {
-  out = qfs_put_u64(out, object.placement);
-  out = qfs_put_u64(out, object.unique);
-  out = qfs_put_u64(out, index);
-  out = qfs_put_u64(out, version);
-  return qfs_put_u64(out, seq);
+static guint8 *encode_chunk_head(guint8 *out, const QfsChunk *chunk) {
+  out = qfs_put_u64(out, chunk->object.placement);
+  out = qfs_put_u64(out, chunk->object.unique);
+  out = qfs_put_u64(out, chunk->index);
+  out = qfs_put_u64(out, chunk->version);
+  out = qfs_put_u64(out, chunk->seq);
+  return chunk->is_patch ? qfs_put_u64(out, chunk->offset) : out;
 }
 
-guint64 qfs_chunk_checksum(QfsObjectId object, guint64 index, guint64 version, guint64 seq,
-                           GBytes *data) {
+guint64 qfs_chunk_checksum(const QfsChunk *chunk, GBytes *data) {
   guint8 head[STACK_BYTES];
-  guint8 *end = encode_chunk_head(head, object, index, version, seq);
+  guint8 *end = encode_chunk_head(head, chunk);
   gsize data_len = 0;
   gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &data_len) : NULL;
   return sum_of_two(head, (gsize)(end - head), bytes, data_len);
 }
 
-guint64 qfs_chunk_head_checksum(QfsObjectId object, guint64 index, guint64 version, guint64 seq,
-                                guint64 checksum) {
-  guint8 head[6 * 8];
-  guint8 *end = qfs_put_u64(encode_chunk_head(head, object, index, version, seq), checksum);
+guint64 qfs_chunk_head_checksum(const QfsChunk *chunk, guint64 checksum) {
+  guint8 head[7 * 8];
+  guint8 *end = qfs_put_u64(encode_chunk_head(head, chunk), checksum);
   return XXH3_64bits(head, (gsize)(end - head));
 }
 

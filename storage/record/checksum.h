@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "storage/record/record.h"
+#include "storage/replica.h"
 
 G_BEGIN_DECLS
 
@@ -18,8 +18,7 @@ guint8 *qfs_record_encode_head(const QfsRecord *record, guint8 *out);
  * `checksum` (qfs_record_checksum) stands. */
 guint64 qfs_record_head_checksum(const QfsRecord *record, guint64 checksum);
 /* The same for a chunk row: all of it but the data. */
-guint64 qfs_chunk_head_checksum(QfsObjectId object, guint64 index, guint64 version, guint64 seq,
-                                guint64 checksum);
+guint64 qfs_chunk_head_checksum(const QfsChunk *chunk, guint64 checksum);
 
 /* Big-endian, returning the byte after. */
 static inline guint8 *qfs_put_u32(guint8 *out, guint32 value) {

@@ -16,8 +16,9 @@
  *  R4. Bytes [0, tail_offset) of a value live in chunk rows of `object`; bytes
  *      [tail_offset, attr.size) are `tail` (shorter tail: the rest reads as zeros). A value without
  *      chunks has tail_offset 0 and a zero object id.
- *  R5. Of the object's rows those belong to a version that its spans name; per index the newest of
- *      them counts. Every version that has chunks of the one before has its spans, too.
+ *  R5. Of the object's rows those belong to a version that its spans name; per index the newest whole
+ *      one counts, with the patches that came after it. Every version that has chunks of the one
+ *      before has its spans, too.
  *
  * Threading: the functions are pure; reference counts are atomic.
  */
@@ -193,10 +194,6 @@ guint64 qfs_record_checksum(const QfsRecord *record);
 /* XXH3 over key, timestamp and all but the bytes of the tail, for which `digest` stands: which
  * version it is, wherever it came from. */
 guint64 qfs_record_version_digest(const QfsRecord *record);
-
-/* XXH3 over object, index, version, seq and data of one chunk row. */
-guint64 qfs_chunk_checksum(QfsObjectId object, guint64 index, guint64 version, guint64 seq,
-                           GBytes *data);
 
 /* XXH3 of bytes; used for digests. */
 guint64 qfs_digest(gconstpointer data, gsize len);

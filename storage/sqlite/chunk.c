@@ -32,6 +32,7 @@ enum {
   COLUMN_SEQ,
   COLUMN_CHECKSUM,
   COLUMN_HEAD_CHECKSUM,
+  COLUMN_PATCH_OFFSET,
   COLUMN_DATA,
   COLUMN_PLACE = COLUMN_VERSION + 1, /* of statements about places alone */
 };
@@ -96,13 +97,15 @@ static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 c
   qfs_bind_ordered(statement, 4, chunk->version);
   qfs_bind_u64(statement, 5, chunk->seq);
   qfs_bind_u64(statement, 6, checksum);
-  qfs_bind_u64(
-      statement, 7,
-      qfs_chunk_head_checksum(chunk->object, chunk->index, chunk->version, chunk->seq, checksum));
-  if (place != 0)
-    qfs_bind_u64(statement, 8, place);
+  qfs_bind_u64(statement, 7, qfs_chunk_head_checksum(chunk, checksum));
+  if (chunk->is_patch)
+    qfs_bind_u64(statement, 8, chunk->offset);
   else
-    qfs_bind_bytes(statement, 8, chunk->data);
+    sqlite3_bind_null(statement, 8);
+  if (place != 0)
+    qfs_bind_u64(statement, 9, place);
+  else
+    qfs_bind_bytes(statement, 9, chunk->data);
 }
 
 /* Of a row that names a chunk and its place. */
@@ -163,10 +166,7 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
 
 gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError **error) {
   g_assert(chunk->data == NULL || g_bytes_get_size(chunk->data) <= QFS_CHUNK_SIZE);
-  const guint64 checksum =
-      chunk->data != NULL
-          ? qfs_chunk_checksum(chunk->object, chunk->index, chunk->version, chunk->seq, chunk->data)
-          : LOST_SUM;
+  const guint64 checksum = chunk->data != NULL ? qfs_chunk_checksum(chunk, chunk->data) : LOST_SUM;
   return put(qfs_connection(replica), chunk, checksum, 0, error);
 }
 
@@ -190,9 +190,7 @@ static GBytes *read_place(QfsConnection *connection, guint64 place, GError **err
 
 static gboolean is_sum(const QfsChunk *chunk, guint64 checksum) {
   return chunk->data != NULL &&
-         (BROKEN(storage_chunk_unchecked) ||
-          checksum == qfs_chunk_checksum(chunk->object, chunk->index, chunk->version, chunk->seq,
-                                         chunk->data));
+         (BROKEN(storage_chunk_unchecked) || checksum == qfs_chunk_checksum(chunk, chunk->data));
 }
 
 /* S4. Always FALSE. */
@@ -230,6 +228,8 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
 
   *chunk = row_id(row);
   chunk->seq = qfs_column_u64(row, COLUMN_SEQ);
+  chunk->is_patch = sqlite3_column_type(row, COLUMN_PATCH_OFFSET) != SQLITE_NULL;
+  chunk->offset = (guint32)qfs_column_u64(row, COLUMN_PATCH_OFFSET);
   if (with_data)
     chunk->data = sqlite3_column_type(row, COLUMN_DATA) == SQLITE_INTEGER
                       ? read_place(connection, qfs_column_u64(row, COLUMN_DATA), &local)
@@ -241,9 +241,7 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
   if (lost_too && checksum == LOST_SUM)
     g_clear_pointer(&chunk->data, g_bytes_unref);
   const gboolean is_intact =
-      qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) ==
-          qfs_chunk_head_checksum(chunk->object, chunk->index, chunk->version, chunk->seq,
-                                  checksum) &&
+      qfs_column_u64(row, COLUMN_HEAD_CHECKSUM) == qfs_chunk_head_checksum(chunk, checksum) &&
       (!with_data || (lost_too && checksum == LOST_SUM) || is_sum(chunk, checksum));
   if (is_intact)
     return g_steal_pointer(&chunk);

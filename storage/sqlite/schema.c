@@ -124,25 +124,21 @@
   "chunks\n"                                                                                       \
   "FROM record LEFT JOIN directory USING (dir) WHERE dir NOT LIKE '/past/%';\n"
 
-/* The same of chunk. The bytes of block N begin at 65536 * N in replica.db-data. */
-#define CHUNKS_VIEW                                                                                \
-  "CREATE VIEW chunks AS SELECT\n"                                                                 \
-  "  " PLAIN(                                                                                      \
-      "object_placement") " AS object_placement,\n"                                                \
-                          "  " PLAIN(                                                              \
-                              "object_unique") " AS object_unique,\n"                              \
-                                               "  idx,\n"                                          \
-                                               "  " PLAIN(                                         \
-                                                   "version") " AS version,\n"                     \
-                                                              "  seq,\n"                           \
-                                                              "  CASE typeof(data) WHEN "          \
-                                                              "'integer' THEN data & 131071 ELSE " \
-                                                              "length(data) END AS bytes,\n"       \
-                                                              "  CASE typeof(data) WHEN "          \
-                                                              "'integer' THEN data >> 17 END AS "  \
-                                                              "block -- NULL: they are in the "    \
-                                                              "row\n"                              \
-                                                              "FROM chunk;\n"
+/* The same of chunk. Bytes begin at 65536 * block + 4096 * slot in replica.db-data. */
+/* clang-format off */
+#define CHUNKS_VIEW \
+  "CREATE VIEW chunks AS SELECT\n" \
+  "  " PLAIN("object_placement") " AS object_placement,\n" \
+  "  " PLAIN("object_unique") " AS object_unique,\n" \
+  "  idx,\n" \
+  "  " PLAIN("version") " AS version,\n" \
+  "  seq,\n" \
+  "  patch_offset,\n" \
+  "  CASE typeof(data) WHEN 'integer' THEN data & 131071 ELSE length(data) END AS bytes,\n" \
+  "  CASE typeof(data) WHEN 'integer' THEN data >> 17 & 2147483647 END AS block, -- NULL: in the row\n" \
+  "  CASE typeof(data) WHEN 'integer' THEN max((data >> 48) - 1, 0) END AS slot\n" \
+  "FROM chunk;\n"
+/* clang-format on */
 
 static const char create_sql[] = RECORD_TABLE
 
@@ -154,6 +150,7 @@ static const char create_sql[] = RECORD_TABLE
     "  idx INTEGER NOT NULL,            -- covers bytes [65536 * idx, 65536 * (idx + 1))\n"
     "  version INTEGER NOT NULL,        -- number of the write that brought it; sign bit flipped\n"
     "  seq INTEGER NOT NULL,\n"
+    "  patch_offset INTEGER,            -- NULL: whole; else where data lies over the older rows\n"
     "  checksum INTEGER NOT NULL,       -- XXH3 of everything\n"
     "  head_checksum INTEGER NOT NULL,  -- XXH3 of everything but data\n"
     "  data BLOB NOT NULL,              -- up to 65536 bytes, what is missing reads as zeros; or "

@@ -26,7 +26,8 @@
   " checksum = excluded.checksum, head_checksum = excluded.head_checksum,"                         \
   " xattrs = excluded.xattrs, spans = excluded.spans, data = excluded.data"
 
-#define CHUNK_HEAD "object_placement, object_unique, idx, version, seq, checksum, head_checksum"
+#define CHUNK_HEAD                                                                                 \
+  "object_placement, object_unique, idx, version, seq, checksum, head_checksum, patch_offset"
 /* Where a chunk's bytes are, NULL: in its row. The type is known without reading them. */
 #define CHUNK_PLACE                                                                                \
   "object_placement, object_unique, idx, version, CASE typeof(data) WHEN 'integer' THEN data END"
@@ -113,9 +114,9 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_CLEAR] = "DELETE FROM record",
 
     [QFS_SQL_CHUNK_INSERT] = "INSERT OR IGNORE INTO chunk (" CHUNK_HEAD ", data)"
-                             " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+                             " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
     [QFS_SQL_CHUNK_UPDATE] =
-        "UPDATE chunk SET seq = ?5, checksum = ?6, head_checksum = ?7, data = ?8"
+        "UPDATE chunk SET seq = ?5, checksum = ?6, head_checksum = ?7, patch_offset = ?8, data = ?9"
         " WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
     /* The wanted row, then a newer one, of one snapshot. */
     [QFS_SQL_CHUNK_GET] = "SELECT * FROM (SELECT " CHUNK_HEAD ", data FROM chunk WHERE " CHUNK_IS

@@ -415,30 +415,6 @@ static const QfsReplicaOps sqlite_ops = {
     .discard_quarantine = discard_quarantine,
 };
 
-gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
-                           QfsChunk **out_chunk, gboolean *out_newer, GError **error) {
-  guint64 wanted = qfs_spans_newest(spans);
-  gboolean newer = FALSE, first = TRUE;
-  *out_chunk = NULL;
-  for (;; first = FALSE) {
-    QfsChunk *chunk = NULL;
-    if (!replica->ops->chunk_get(replica, object, index, wanted, &chunk, first ? &newer : NULL,
-                                 error))
-      return FALSE;
-    gboolean found = chunk != NULL && qfs_spans_floor(spans, chunk->version, &wanted);
-    if (found && (wanted == chunk->version || BROKEN(rows_of_others_read))) {
-      *out_chunk = chunk;
-      break;
-    }
-    qfs_chunk_free(chunk);
-    if (!found)
-      break;
-  }
-  if (out_newer != NULL)
-    *out_newer = newer && *out_chunk == NULL;
-  return TRUE;
-}
-
 QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboolean sync_always,
                             GError **error) {
   if (!create && !file_exists(dir)) {

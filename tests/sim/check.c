@@ -84,10 +84,11 @@ SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *
   return maker;
 }
 
-/* The same version, or one of the two was noted to have been read since. */
+/* The same version, or one of the two was noted to have been read since, or had patches joined. */
 static gboolean same_but_for_reading(const QfsRecord *a, const QfsRecord *b) {
   g_autoptr(QfsRecord) copy = qfs_record_copy(a);
   copy->attr.atime_ns = b->attr.atime_ns;
+  qfs_set_bytes(&copy->spans, g_bytes_ref(b->spans));
   return sim_record_order(copy, b) == 0;
 }
 
@@ -310,8 +311,8 @@ static void check_noted(Sim *sim, SimOp *op) {
   const QfsRecord *record = op->record;
   SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0, "%s: of another key",
             sim_op_text(op));
-  SIM_CHECK(sim, record->attr.atime_ns >= SIM_OP_NS(op->id), "%s: its time is not there",
-            sim_op_text(op));
+  SIM_CHECK(sim, op->count > 0 || record->attr.atime_ns >= SIM_OP_NS(op->id),
+            "%s: its time is not there", sim_op_text(op));
   check_precondition(sim, op);
   check_held_but(sim, op->key->name, record, sim_disk_record, "held", sim_op_text(op),
                  incomplete_nodes(sim));

@@ -23,7 +23,7 @@ static GTreeNode *next_row(GTreeNode *at, QfsObjectId object) {
              : NULL;
 }
 
-/* Has the record a newer row of this index at the node? Then what is older may be gone
+/* Has the record a newer whole row of this index at the node? Then what is older may be gone
  * elsewhere. */
 static gboolean is_covered(const MemDisk *mem, const QfsChunk *row, const QfsRecord *record) {
   GTreeNode *at = g_tree_upper_bound(mem->chunks, row);
@@ -31,20 +31,20 @@ static gboolean is_covered(const MemDisk *mem, const QfsChunk *row, const QfsRec
     const QfsChunk *later = g_tree_node_value(at);
     if (later->index != row->index || !qfs_object_equal(later->object, row->object))
       return FALSE;
-    if (qfs_record_owns(record, later->version))
+    if (qfs_record_owns(record, later->version) && !later->is_patch)
       return TRUE;
   }
   return FALSE;
 }
 
-/* Has the node the row, or a newer one of its index that the record has? */
+/* Has the node the row, or a newer whole one of its index that the record has? */
 static gboolean has_or_newer(const MemDisk *mem, const QfsChunk *row, const QfsRecord *record) {
   for (GTreeNode *at = g_tree_lower_bound(mem->chunks, row); at != NULL;
        at = g_tree_node_next(at)) {
     const QfsChunk *own = g_tree_node_value(at);
     if (!qfs_object_equal(own->object, row->object) || own->index != row->index)
       return FALSE;
-    if (qfs_record_owns(record, own->version))
+    if (qfs_record_owns(record, own->version) && (!own->is_patch || own->version == row->version))
       return TRUE;
   }
   return FALSE;

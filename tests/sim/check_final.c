@@ -174,7 +174,7 @@ static gboolean needs(const QfsRecord *record, GPtrArray *rows, guint at) {
     const QfsChunk *later = g_ptr_array_index(rows, i);
     if (!qfs_object_equal(later->object, row->object) || later->index != row->index)
       break;
-    if (qfs_record_owns(record, later->version))
+    if (qfs_record_owns(record, later->version) && !later->is_patch)
       return FALSE;
   }
   return TRUE;

@@ -298,6 +298,8 @@ static QfsRequest *write_request(SimClient *client, const SimOp *op) {
     request->flags = QFS_WRITE_REPLACE;
   else if (op->kind == SIM_OP_APPEND)
     request->flags = QFS_WRITE_APPEND;
+  if (op->id % 4 != 0)
+    request->flags |= QFS_WRITE_PATCH;
   request->offset = (guint64)op->first * SIM_CELL;
   request->data = bytes_of(op);
   set_write_flags(op, request);
@@ -331,6 +333,14 @@ static QfsRequest *setattr_request(SimClient *client, const SimOp *op) {
   request->attr.size = (guint64)op->first * SIM_CELL;
   request->attr.mode = op->id & 0777;
   request->attr.atime_ns = SIM_OP_NS(op->id);
+  return request;
+}
+
+static QfsRequest *join_request(SimClient *client, const SimOp *op) {
+  QfsRequest *request = request_new(client, QFS_REQUEST_SETATTR, op->key->name);
+  request->flags = QFS_SETATTR_JOIN;
+  request->offset = (guint64)op->first * SIM_CELL;
+  request->length = (guint64)op->count * SIM_CELL;
   return request;
 }
 
@@ -370,8 +380,9 @@ static QfsRequest *first_request(SimClient *client, const SimOp *op) {
   case SIM_OP_CREATE:
   case SIM_OP_MKDIR:
     return create_request(client, op);
-  case SIM_OP_SETATTR:
   case SIM_OP_NOTE:
+    return op->count > 0 ? join_request(client, op) : setattr_request(client, op);
+  case SIM_OP_SETATTR:
   case SIM_OP_TRUNCATE:
     return setattr_request(client, op);
   case SIM_OP_REMOVE:

@@ -68,7 +68,7 @@ typedef enum {
   SIM_OP_MKDIR,
   SIM_OP_SETATTR,
   /* that it was read: its number becomes the atime, if it is greater; no version of its own */
-  SIM_OP_NOTE,
+  SIM_OP_NOTE, /* with `count` it joins the patches of these cells, and notes nothing */
   SIM_OP_REMOVE,
   SIM_OP_RMDIR,
   SIM_OP_RENAME,

@@ -305,9 +305,7 @@ static gboolean mem_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk *
 static gboolean mem_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 *out_print,
                                 GError **error) {
   const QfsChunk *found = g_tree_lookup(disk_of(self)->chunks, id);
-  *out_print = found != NULL ? qfs_chunk_checksum(found->object, found->index, found->version,
-                                                  found->seq, found->data)
-                             : 0;
+  *out_print = found != NULL ? qfs_chunk_checksum(found, found->data) : 0;
   return TRUE;
 }
 

@@ -195,7 +195,7 @@ static SimOp *choose_patched(SimClient *client, SimKey *key) {
   if (roll < 36)
     return begin(client, roll < 34 ? SIM_OP_GET : SIM_OP_NOTE, key);
   if (roll < 87) {
-    SimOp *op = begin(client, SIM_OP_PATCH, key);
+    SimOp *op = begin(client, roll < 43 ? SIM_OP_NOTE : SIM_OP_PATCH, key);
     op->count = (guint)sim_random_spread(dice(client->sim), 1, 80);
     op->first = sim_random_below(dice(client->sim), SIM_CELLS_MAX - op->count);
     if (sim_random_percent(dice(client->sim), 40)) /* mostly small files */

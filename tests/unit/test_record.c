@@ -1,5 +1,6 @@
 /* Records: order of versions, canonical encoding, sums, keys. */
 #include "storage/record/record.h"
+#include "storage/replica.h"
 
 #include <string.h>
 
@@ -325,8 +326,8 @@ static void checksum_covers_long_values(void) {
     copy->tail = g_bytes_new(text, len);
     g_assert_cmpuint(qfs_record_checksum(copy), !=, sum);
     g_autoptr(GBytes) data = g_bytes_new(text, len);
-    g_assert_cmpuint(qfs_chunk_checksum((QfsObjectId){1, 2}, 3, 4, 5, data), !=,
-                     qfs_chunk_checksum((QfsObjectId){1, 2}, 3, 4, 6, data));
+    g_assert_cmpuint(qfs_chunk_checksum((&(QfsChunk){{1, 2}, 3, 4, .seq = 5}), data), !=,
+                     qfs_chunk_checksum((&(QfsChunk){{1, 2}, 3, 4, .seq = 6}), data));
   }
   g_autofree char *key = g_strnfill(5000, 'k');
   g_autoptr(QfsRecord) record = value(key, 1, "blue");

@@ -125,7 +125,7 @@ static void store_chunk(Fixture *fixture, QfsObjectId object, guint64 index, gui
                         const char *text) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsChunk) chunk = g_new0(QfsChunk, 1);
-  *chunk = (QfsChunk){object, index, version, 1, g_bytes_new(text, strlen(text))};
+  *chunk = (QfsChunk){object, index, version, 1, .data = g_bytes_new(text, strlen(text))};
   begin(fixture->replica);
   g_assert_true(fixture->replica->ops->chunk_put(fixture->replica, chunk, &error));
   g_assert_no_error(error);

@@ -5,6 +5,7 @@
  */
 #include "cluster/etcd/values/chunk_map.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "storage/replica.h"
 
 #include <string.h>
 
@@ -102,6 +103,8 @@ gboolean etcd_piece_is_in_bucket(const char *name) {
 }
 
 guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId piece, GBytes *data) {
-  const guint64 sum = qfs_chunk_checksum(object, index, piece.placement, piece.unique, data);
+  const QfsChunk name = {
+      .object = object, .index = index, .version = piece.placement, .seq = piece.unique};
+  const guint64 sum = qfs_chunk_checksum(&name, data);
   return GUINT64_TO_BE(sum);
 }

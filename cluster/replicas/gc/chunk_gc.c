@@ -130,14 +130,17 @@ static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
   return TRUE;
 }
 
-/* The row that `record` reads at the group's index, of those from `from` to `to`; or `to`. Behind
- * the end, too: an empty row there may be all that hides an older one at a node that has not been
- * swept, should the value grow. */
-static guint needed_row(const QfsChunkGc *r, const QfsRecord *record, guint from, guint to) {
-  for (guint i = to; i-- > from;)
-    if (qfs_spans_have(record->spans, ((const QfsChunk *)r->rows->pdata[i])->version))
-      return i;
-  return to;
+/* Marks the rows that `record` reads, of the `n` of one index. Behind the end, too: an empty row
+ * there may be all that hides an older one at a node that has not been swept, should the value
+ * grow. */
+static void mark_needed(const QfsRecord *record, QfsChunk *const *rows, guint n, gboolean *needed) {
+  for (guint i = n; i-- > 0;) {
+    if (!qfs_record_owns(record, rows[i]->version))
+      continue;
+    needed[i] = TRUE;
+    if (!rows[i]->is_patch || BROKEN(patch_hides_rows_from_gc))
+      return;
+  }
 }
 
 /* A loss of power may take a version and leave its past copy. Later versions then have a gap where
@@ -164,13 +167,13 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
   QfsObject *object = qfs_object_find(c, first->object);
   gboolean pinned = object != NULL && object->pins > 0;
   guint n = to - from, named = 0; /* by living records, which own all that a reader may need */
-  g_autofree gboolean *owned = g_new0(gboolean, n), *needed = g_new0(gboolean, n + 1);
+  g_autofree gboolean *owned = g_new0(gboolean, n), *needed = g_new0(gboolean, n);
   for (guint k = 0; k < r->records->len; k++) {
     const QfsRecord *record = r->records->pdata[k];
     if (!qfs_object_equal(record->object, first->object))
       continue;
     named += !qfs_key_is_past(record->key) || BROKEN(past_record_unpins);
-    needed[needed_row(r, record, from, to) - from] = TRUE;
+    mark_needed(record, (QfsChunk **)r->rows->pdata + from, n, needed);
     for (guint i = 0; i < n; i++)
       owned[i] = owned[i] ||
                  qfs_record_owns(record, ((const QfsChunk *)r->rows->pdata[from + i])->version);
@@ -223,6 +226,7 @@ static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
 
 static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
   r->removed += r->garbage->len;
+  c->chunks.discarded_seq = c->last_seq;
   c->stat.chunks_reclaimed += r->garbage->len;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, r->node);
   message->of_epoch = TRUE;

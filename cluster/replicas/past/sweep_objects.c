@@ -4,7 +4,7 @@
  * A run asks all in-sync nodes for the records that name its objects, and adds the records that are
  * on their way meanwhile. Every later version is made from one of these. An object without a record
  * is garbage. Of the others one holder lists the rows, and a row is garbage if each record that
- * owns it owns a newer one of that index. Garbage goes as ever: after a round of settling, and when
+ * owns it owns a newer whole one of that index. Garbage goes as ever: after a round of settling, and when
  * nobody has it pinned (replication/chunked_values.c).
  *
  * Unlike gc/chunk_gc.c a run goes on while nodes are away and while its objects are written. So it
@@ -130,14 +130,14 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
   gboolean may_be_written = FALSE;
   for (guint k = 0; k < records->len; k++) {
     may_be_written |= !qfs_key_is_past(((const QfsRecord *)records->pdata[k])->key);
-    gboolean is_newest = TRUE;
+    gboolean is_read = TRUE;
     for (guint i = n; i-- > 0;) {
       if (!qfs_record_owns(records->pdata[k], rows[i]->version))
         continue;
       needs[i].is_owned = TRUE;
-      if (is_newest)
+      if (is_read)
         note_reader(&needs[i], records->pdata[k], rows[i]->index);
-      is_newest = FALSE;
+      is_read = is_read && rows[i]->is_patch && !BROKEN(patch_hides_rows_from_sweep);
     }
   }
   for (guint i = 0; i < n; i++) {

@@ -45,7 +45,8 @@ static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) 
     if (!qfs_replica_chunk(replica, read->object, read->index + i, read->spans, &read->chunks[i],
                            &newer, error))
       return FALSE;
-    read->newer |= newer;
+    read->newer |= newer && read->chunks[i] == NULL;
+    read->is_overwritten |= newer;
   }
   return TRUE;
 }
@@ -60,7 +61,7 @@ static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_leng
   gboolean newer = FALSE;
   if (!qfs_replica_chunk(replica, read->object, read->index, read->spans, &chunk, &newer, error))
     return FALSE;
-  read->newer |= newer;
+  read->newer |= newer && chunk == NULL;
   *out_length = chunk != NULL ? (guint)g_bytes_get_size(chunk->data) : 0;
   return TRUE;
 }

@@ -58,7 +58,8 @@ typedef struct {
   QfsChunk **chunks; /* CHUNKS: `count` pointers, NULL: no such row */
   gboolean found;    /* SEEK: at `index`, ... */
   guint length; /* ... whose row has so many bytes; else everything before `index` was looked at */
-  gboolean newer; /* CHUNKS, SEEK: some index without a row has one of a newer write */
+  gboolean newer;          /* CHUNKS, SEEK: some index without a row has one of a newer write */
+  gboolean is_overwritten; /* CHUNKS: some index has, with or without a row */
 } QfsRead;
 QfsRead *qfs_read_new(QfsReadKind kind, guint node);
 void qfs_read_free(QfsRead *read);  /* accepts NULL */

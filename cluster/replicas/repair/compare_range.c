@@ -263,10 +263,14 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
       for (i = from + 1;
            i < to && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version);)
         i++;
-    while (i > from && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version))
-      i--;
-    if (i > from && is_lacking(c, s, &g_array_index(s->rows, Row, i - 1)))
-      qfs_repair_missing(c, &g_array_index(s->rows, Row, i - 1).name);
+    for (gboolean is_read = TRUE; is_read && i > from; i--) {
+      const Row *row = &g_array_index(s->rows, Row, i - 1);
+      if (!qfs_record_owns(record, row->name.version))
+        continue;
+      if (is_lacking(c, s, row))
+        qfs_repair_missing(c, &row->name);
+      is_read = row->name.is_patch;
+    }
   }
 }
 

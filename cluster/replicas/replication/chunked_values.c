@@ -226,6 +226,7 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
                      qfs_rebalance_holders(c, garbage->id.placement);
   nodes &= qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
   c->chunks.discarded_us = c->env->now_us(c->env);
+  c->chunks.discarded_seq = c->last_seq;
   for (; nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, peer->index);

@@ -80,11 +80,10 @@ static void take_answer(ChunkRead *cr, QfsRead *read) {
     cr->first->index = read->index;
     cr->first->count = read->count;
     cr->first->chunks = g_steal_pointer(&read->chunks);
-    cr->first->newer = read->newer;
-    return;
   }
   cr->first->newer |= read->newer;
-  for (guint i = 0; i < read->count; i++) {
+  cr->first->is_overwritten |= read->is_overwritten;
+  for (guint i = 0; read->chunks != NULL && i < read->count; i++) {
     if (cr->first->chunks[i] != NULL || read->chunks[i] == NULL)
       continue;
     cr->first->chunks[i] = g_steal_pointer(&read->chunks[i]);

@@ -38,7 +38,7 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   qfs_op_unref(c, op);
 }
 
-/* `met_newer`: a chunk without a row had one of a newer write. The rows of a past version stay as
+/* `met_newer`: a row of a newer write may have replaced one of this version. The rows of a past version stay as
  * long as its moment does. */
 static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   QfsRequest *request = op->request;
@@ -50,6 +50,14 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   if (!is_kept)
     g_clear_pointer(&request->data, g_bytes_unref);
   qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
+}
+
+/* A discard takes the version's rows, and leaves older ones that a moment needs. */
+static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
+                                    const QfsRecord *record) {
+  const QfsObject *object = qfs_object_find(c, record->object);
+  return read->is_overwritten && qfs_record_newest_write(record) < c->chunks.discarded_seq &&
+         (object == NULL || object->pins == 0) && !BROKEN(rows_of_the_past_read);
 }
 
 static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
@@ -66,7 +74,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   } else {
     request->data =
         qfs_value_join(record, request->offset, request->length, read->chunks, read->count);
-    end_reading(c, op, read->newer);
+    end_reading(c, op, read->newer || may_have_read_older(c, read, record));
   }
   qfs_op_unref(c, op);
 }

@@ -31,7 +31,7 @@ typedef struct {
     guint64 number;   /* of the write */
     GPtrArray *rows;  /* QfsChunk that are made so far; once sent, without their data */
     guint unanswered; /* messages */
-    gboolean is_refused;
+    gboolean may_patch, is_refused;
   } chunks;
 
   guint64 moment; /* the newest one when the records were sent; 0: none */

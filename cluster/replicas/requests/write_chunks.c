@@ -3,7 +3,8 @@
  *   read the chunks that are overwritten in part -> send all -> on a quorum: commit the record
  *
  * The record is the commit point: a chunk is nobody's until a record has its number among its
- * spans.
+ * spans. Where the request allows it, a chunk that changes in part is neither read nor sent: a
+ * patch is (record.h R5).
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
@@ -25,8 +26,9 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     record->spans = qfs_spans_new(number, number);
   } else {
     /* Between the base's newest rows and these there may be rows of an unfinished write. */
-    g_autoptr(GBytes) merged =
-        qfs_spans_merge(former, BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven);
+    const guint64 proven = BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven;
+    g_autoptr(GBytes) merged = /* fewer spans would make a join the lesser version */
+        qfs_spans_merge(former, qfs_is_join(txn->request) ? 0 : proven);
     const gboolean has_no_gap =
         BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
     record->spans =
@@ -49,7 +51,8 @@ void qfs_chunks_retire(QfsTransaction *t) {
     return;
   g_autoptr(GPtrArray) newer = qfs_chunks_new();
   for (guint i = 0; i < planned->len; i++)
-    if (g_array_index(planned, QfsPlanChunk, i).had_base)
+    if (g_array_index(planned, QfsPlanChunk, i).had_base &&
+        (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || BROKEN(patch_retires_chunk)))
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
   /* Rows up to the newest moment may be those of a past version. */
   const guint64 from = t->moment != 0 && !BROKEN(past_chunks_trimmed) ? t->moment + 1 : 0;
@@ -117,6 +120,8 @@ static void send_chunks(QfsTransaction *t) {
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
   t->c->chunks.open_writes++;
+  for (guint i = 0; i < rows->len; i++)
+    t->op->request->is_patched |= ((const QfsChunk *)rows->pdata[i])->is_patch;
   t->chunks.unanswered = (rows->len + CHUNKS_PER_MESSAGE - 1) / CHUNKS_PER_MESSAGE;
   for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
     const guint end = MIN(rows->len, from + CHUNKS_PER_MESSAGE);
@@ -150,13 +155,33 @@ static const QfsPlanChunk *next_planned(const QfsTransaction *t) {
   return &g_array_index(t->txn.plan->chunks, QfsPlanChunk, t->chunks.rows->len);
 }
 
+/* May the next chunk, which has so many bytes, be a patch? A new object has nothing to patch. */
+static gboolean may_patch(const QfsTransaction *t, gsize stored) {
+  const QfsTxnWrite *write = &t->txn.writes[0];
+  return t->chunks.may_patch && qfs_plan_is_patch(next_planned(t), stored) &&
+         qfs_object_equal(write->base->object, write->record->object);
+}
+
+static void add_patch(QfsTransaction *t) {
+  const QfsPlanChunk *planned = next_planned(t);
+  QfsChunk *patch = chunk_new(t, planned->index);
+  patch->is_patch = TRUE;
+  patch->offset = planned->part[0].offset;
+  patch->data = g_bytes_ref(planned->part[0].bytes);
+  g_ptr_array_add(t->chunks.rows, patch);
+}
+
 static void add_chunk(QfsTransaction *t, GBytes *base) {
   const QfsPlanChunk *planned = next_planned(t);
+  t->op->tries = 0;
+  if (base != NULL && may_patch(t, g_bytes_get_size(base))) {
+    add_patch(t);
+    return;
+  }
   QfsChunk *chunk = chunk_new(t, planned->index);
   chunk->data = qfs_plan_chunk_data(planned, base);
   qfs_plan_count(t->txn.plan, planned, base, chunk->data);
   g_ptr_array_add(t->chunks.rows, chunk);
-  t->op->tries = 0;
 }
 
 static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
@@ -188,6 +213,10 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   }
   while (t->chunks.rows->len < plan->chunks->len) {
     const QfsPlanChunk *planned = next_planned(t);
+    if ((!plan->sparse || BROKEN(hole_patched)) && may_patch(t, planned->base_max)) {
+      add_patch(t);
+      continue;
+    }
     const QfsNodeSet nodes =
         qfs_plan_wants_row(plan, planned)
             ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) &
@@ -203,12 +232,15 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     }
     add_chunk(t, NULL);
   }
-  t->txn.writes[0].record->attr.holes = qfs_plan_holes(plan);
+  if (!qfs_is_join(op->request))
+    t->txn.writes[0].record->attr.holes = qfs_plan_holes(plan);
   if (qfs_op_may_write(c, op) && has_space(t))
     send_chunks(t);
 }
 
 void qfs_chunks_write(QfsTransaction *t) {
+  const QfsRequest *request = t->op->request;
+  t->chunks.may_patch = request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PATCH);
   t->chunks.rows = qfs_chunks_new();
   t->op->step = make_chunks;
   make_chunks(t->c, t->op);

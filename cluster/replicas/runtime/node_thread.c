@@ -78,7 +78,8 @@ static gboolean is_light(const Item *item) {
     return FALSE;
   QfsMessageType type = item->message->type;
   return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT ||
-         type == QFS_MESSAGE_WAKE;
+         type == QFS_MESSAGE_WAKE ||
+         (type == QFS_MESSAGE_CHUNKS && qfs_message_size(item->message) <= LENT_BYTES_MAX);
 }
 
 static gboolean push(QfsNodeThread *self, Item item) {
