@@ -68,7 +68,7 @@ cluster_sources = files(
   'replicas/replication/quota.c',
   'replicas/replication/read_chunks.c',
   'replicas/replication/read_record.c',
-  'replicas/replication/record_cache.c',
+  'replicas/replication/record_cache.c', 'replicas/replication/new_directories.c',
   'replicas/replication/replicated_write.c',
   'replicas/replication/rest.c',
   'replicas/replication/settle.c',

@@ -87,6 +87,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   g_hash_table_unref(c->rpc.by_cookie);
   g_hash_table_unref(c->keys);
   qfs_record_cache_clear(c);
+  g_free(c->new_directories.changed);
   qfs_directories_clear(c);
   g_hash_table_unref(c->chunks.objects);
   g_ptr_array_unref(c->writes.intents);

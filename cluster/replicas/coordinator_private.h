@@ -128,6 +128,7 @@ struct QfsCoordinator {
     gsize bytes;
     QfsAbsence absent[QFS_ABSENCES];
   } record_cache;
+  QfsNewDirectories new_directories;
 
   struct {
     GHashTable *objects;   /* QfsObjectId -> QfsObject */

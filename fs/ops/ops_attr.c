@@ -369,6 +369,8 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 
 /* --- setattr --- */
 
+#define TICK_NS 1000000
+
 static void setattr_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -448,6 +450,18 @@ static gboolean comes_after_truncation_locked(const QfsCall *call) {
   return (call->mask & QFS_ATTR_SIZE) != 0;
 }
 
+/* tar gives each file the owner that it has. Such a chown changes the ctime alone, and not even that
+ * within one tick of the last change: other filesystems' clocks tick, too. */
+static gboolean changes_nothing_locked(const QfsCall *call) {
+  const QfsInode *inode = call->inode;
+  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_shared ||
+      inode->known == QFS_KNOWN_NOTHING || inode->record == NULL || inode->mutations > 0)
+    return FALSE;
+  const QfsAttr *attr = &inode->record->attr;
+  return attr->uid == call->attr.uid && attr->gid == call->attr.gid &&
+         attr->ctime_ns <= call->attr.ctime_ns && attr->ctime_ns > call->attr.ctime_ns - TICK_NS;
+}
+
 static void run_setattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -469,6 +483,10 @@ static void run_setattr(QfsCall *call) {
   if ((call->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
     qfs_call_park_locked(call, inode, 0);
     g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (changes_nothing_locked(call)) {
+    reply_known_unlock(call, ESTALE);
     return;
   }
   if (get_acl_first_unlock(call))

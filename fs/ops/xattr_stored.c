@@ -166,10 +166,11 @@ static void changed(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
+/* Of the further groups. It reads /proc, which takes longer than a put. */
 static gboolean is_in_group(const QfsCall *call, gid_t gid) {
   g_autofree gid_t *groups = g_new(gid_t, GROUPS_MAX);
   int n = fuse_req_getgroups(call->req, GROUPS_MAX, groups);
-  gboolean found = call->gid == gid;
+  gboolean found = FALSE;
   for (int i = 0; i < MIN(n, GROUPS_MAX); i++)
     found = found || groups[i] == gid;
   return found;
@@ -183,7 +184,7 @@ static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **val
     return EINVAL;
   if (qfs_acl_to_mode(*value, len, &mode))
     *value = NULL;
-  if ((mode & S_ISGID) && call->uid != 0 && !call->got_group)
+  if ((mode & S_ISGID) && !call->got_group)
     mode &= ~(mode_t)S_ISGID;
   request->mask |= QFS_ATTR_MODE;
   request->attr.mode = mode;
@@ -251,7 +252,7 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
     g_mutex_lock(&call->fs->lock);
     gid_t gid = call->inode->record != NULL ? call->inode->record->attr.gid : 0;
     g_mutex_unlock(&call->fs->lock);
-    call->got_group = is_in_group(call, gid);
+    call->got_group = call->uid == 0 || call->gid == gid || is_in_group(call, gid);
   }
   qfs_coherence_run(call);
 }

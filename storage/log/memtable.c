@@ -137,23 +137,28 @@ static gint order(gconstpointer a, gconstpointer b) {
   return qfs_key_order((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
 }
 
-static gboolean is_child(const QfsRecord *record, const char *dir, const char *after) {
+/* Most keys differ in their first bytes. */
+static gboolean is_child(const QfsRecord *record, const char *dir, gsize dir_len,
+                         const char *after) {
   gsize len;
   const char *name;
+  if (strncmp(record->key, dir, dir_len) != 0)
+    return FALSE;
   qfs_key_split(record->key, &len, &name);
-  return strlen(dir) == len && memcmp(dir, record->key, len) == 0 && strcmp(name, after) > 0;
+  return len == dir_len && strcmp(name, after) > 0;
 }
 
 /* dir NULL: of all. */
 static void collect(QfsMemtable *table, const char *dir, const char *after, GPtrArray *out) {
   GHashTableIter iter;
   gpointer value;
+  const gsize dir_len = dir != NULL ? strlen(dir) : 0;
   if (qfs_memtable_size(table) == 0)
     return;
   pthread_mutex_lock(&table->lock);
   g_hash_table_iter_init(&iter, table->records);
   while (g_hash_table_iter_next(&iter, NULL, &value))
-    if (dir == NULL || is_child(value, dir, after))
+    if (dir == NULL || is_child(value, dir, dir_len, after))
       g_ptr_array_add(out, qfs_record_ref(value));
   pthread_mutex_unlock(&table->lock);
   g_ptr_array_sort(out, order);

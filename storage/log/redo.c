@@ -16,9 +16,10 @@
 /* By so much the file grows ahead of what is synced. */
 #define AHEAD_BYTES (64u << 10)
 /* timestamp, seq, rdev, size, four times, object (2), tail_offset, digest, number, birth; kind,
- * mode, uid, gid, nlink, four lengths. */
+ * mode, uid, gid, nlink, four lengths, and how much of the tail is left out (R5). */
+#define NARROW 10
 #define WIDE 14
-#define FIXED_BYTES (WIDE * 8 + 5 * 4 + 4 * 4)
+#define FIXED_BYTES (WIDE * 8 + NARROW * 4)
 /* A chunk is written as a record of this kind: version, seq, is_patch, index, offset, checksum,
  * -, -, object (2), place, -; the rest is 0. */
 #define KIND_CHUNK 255
@@ -35,6 +36,7 @@ struct QfsRedo {
   gboolean has_rest;  /* behind `at` there may be what would count one day */
   gboolean is_synced; /* every entry is on stable storage */
   GByteArray *entry;  /* being built */
+  QfsRecord *last;    /* R5: the last record before `at`; NULL: the next one leaves nothing out */
 };
 
 QfsRedo *qfs_redo_new(const char *dir) {
@@ -54,6 +56,7 @@ void qfs_redo_free(QfsRedo *redo) {
     return;
   close_file(redo);
   g_byte_array_unref(redo->entry);
+  qfs_record_unref(redo->last);
   g_free(redo->path);
   g_free(redo);
 }
@@ -72,6 +75,8 @@ static gboolean open_file(QfsRedo *redo, gboolean writes) {
 void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
   redo->at = 0;
+  if (!BROKEN(storage_tail_of_former_log))
+    g_clear_pointer(&redo->last, qfs_record_unref);
   redo->chain = salt;
   redo->has_rest = FALSE;
   redo->is_synced = TRUE;
@@ -127,8 +132,29 @@ static guint8 *put_bytes(guint8 *out, GBytes *bytes) {
   return out + len;
 }
 
-static guint8 *put_record(guint8 *out, const QfsRecord *record) {
+static void set_last(QfsRedo *redo, const QfsRecord *record) {
+  qfs_record_unref(redo->last);
+  redo->last = record != NULL ? qfs_record_ref(record) : NULL;
+}
+
+/* R5. */
+static gsize repeated_bytes(const QfsRecord *last, const QfsRecord *record) {
+  if (last == NULL || strcmp(last->key, record->key) != 0)
+    return 0;
+  gsize last_len, len;
+  gconstpointer before = g_bytes_get_data(last->tail, &last_len);
+  gconstpointer bytes = g_bytes_get_data(record->tail, &len);
+  return last_len > 0 && last_len <= len &&
+                 (before == bytes || memcmp(before, bytes, last_len) == 0)
+             ? last_len
+             : 0;
+}
+
+static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record) {
   const QfsAttr *attr = &record->attr;
+  const gsize repeated = repeated_bytes(redo->last, record);
+  gsize tail_len;
+  const guint8 *tail = g_bytes_get_data(record->tail, &tail_len);
   const guint64 wide[] = {record->timestamp,
                           record->seq,
                           attr->rdev,
@@ -149,16 +175,20 @@ static guint8 *put_record(guint8 *out, const QfsRecord *record) {
                             attr->gid,
                             attr->nlink,
                             (guint32)strlen(record->key),
-                            (guint32)g_bytes_get_size(record->tail),
+                            (guint32)(tail_len - repeated),
                             (guint32)g_bytes_get_size(record->xattrs),
-                            (guint32)g_bytes_get_size(record->spans)};
+                            (guint32)g_bytes_get_size(record->spans),
+                            (guint32)repeated};
   for (guint i = 0; i < G_N_ELEMENTS(wide); i++)
     out = qfs_put_u64(out, wide[i]);
   for (guint i = 0; i < G_N_ELEMENTS(narrow); i++)
     out = qfs_put_u32(out, narrow[i]);
   memcpy(out, record->key, narrow[5]);
-  return put_bytes(put_bytes(put_bytes(out + narrow[5], record->tail), record->xattrs),
-                   record->spans);
+  out += narrow[5];
+  if (tail_len > repeated)
+    memcpy(out, tail + repeated, tail_len - repeated);
+  set_last(redo, record);
+  return put_bytes(put_bytes(out + narrow[6], record->xattrs), record->spans);
 }
 
 static guint32 get_u32(const guint8 *from) {
@@ -196,12 +226,12 @@ static guint8 *put_chunk(guint8 *out, const QfsPlaced *placed) {
   return put_fixed(out, wide, KIND_CHUNK);
 }
 
-static guint8 *put_intent(guint8 *out, const QfsIntent *intent) {
+static guint8 *put_intent(QfsRedo *redo, guint8 *out, const QfsIntent *intent) {
   const guint n = intent->records != NULL ? intent->records->len : 0;
   const guint64 wide[WIDE] = {intent->id, n};
   out = put_fixed(out, wide, KIND_INTENT);
   for (guint i = 0; i < n; i++)
-    out = put_record(out, intent->records->pdata[i]);
+    out = put_record(redo, out, intent->records->pdata[i]);
   return out;
 }
 
@@ -224,17 +254,31 @@ static void take_chunk(const guint8 **from, GArray *out) {
   *from += FIXED_BYTES;
 }
 
+/* R5. */
+static GBytes *whole_tail(const QfsRecord *last, GBytes *rest) {
+  gsize len, rest_len;
+  gconstpointer bytes = g_bytes_get_data(last->tail, &len);
+  gconstpointer rest_bytes = g_bytes_get_data(rest, &rest_len);
+  if (rest_len == 0)
+    return g_bytes_ref(last->tail);
+  guint8 *tail = g_malloc(len + rest_len);
+  memcpy(tail, bytes, len);
+  memcpy(tail + len, rest_bytes, rest_len);
+  return g_bytes_new_take(tail, len + rest_len);
+}
+
 /* NULL: what is left there is no record. */
-static QfsRecord *get_record(const guint8 **from, const guint8 *end) {
+static QfsRecord *get_record(const QfsRecord *last, const guint8 **from, const guint8 *end) {
   guint64 wide[WIDE];
-  guint32 narrow[9];
+  guint32 narrow[NARROW];
   if (end - *from < FIXED_BYTES)
     return NULL;
   for (guint i = 0; i < G_N_ELEMENTS(wide); i++, *from += 8)
     wide[i] = get_u64(*from);
   for (guint i = 0; i < G_N_ELEMENTS(narrow); i++, *from += 4)
     narrow[i] = get_u32(*from);
-  if ((guint64)narrow[5] + narrow[6] + narrow[7] + narrow[8] > (guint64)(end - *from))
+  if ((guint64)narrow[5] + narrow[6] + narrow[7] + narrow[8] > (guint64)(end - *from) ||
+      (narrow[9] != 0 && (last == NULL || narrow[9] != g_bytes_get_size(last->tail))))
     return NULL;
   g_autofree char *key = g_strndup((const char *)*from, narrow[5]);
   *from += narrow[5];
@@ -262,6 +306,8 @@ static QfsRecord *get_record(const guint8 **from, const guint8 *end) {
     g_bytes_unref(*parts[i]);
     *parts[i] = take_bytes(from, narrow[6 + i]);
   }
+  if (narrow[9] != 0)
+    qfs_set_bytes(&record->tail, whole_tail(last, record->tail));
   return record;
 }
 
@@ -273,24 +319,26 @@ static guint64 sum_of(const guint8 *entry, gsize len, guint64 chain) {
 }
 
 gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
-  const gsize len = qfs_redo_entry_size(changes);
+  gsize len = qfs_redo_entry_size(changes);
   if (redo->has_rest || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
       !open_file(redo, TRUE))
     return FALSE;
   g_byte_array_set_size(redo->entry, (guint)len);
   guint8 *out = redo->entry->data + HEAD_BYTES;
   for (guint i = 0; i < changes->records->len; i++)
-    out = put_record(out, changes->records->pdata[i]);
+    out = put_record(redo, out, changes->records->pdata[i]);
   for (guint i = 0; i < changes->chunks->len; i++)
     out = put_chunk(out, &g_array_index(changes->chunks, QfsPlaced, i));
   for (guint i = 0; i < changes->intents->len; i++)
-    out = put_intent(out, changes->intents->pdata[i]);
-  g_assert(out == redo->entry->data + len);
+    out = put_intent(redo, out, changes->intents->pdata[i]);
+  g_assert(out <= redo->entry->data + len);
+  len = (gsize)(out - redo->entry->data);
   const guint64 sum = sum_of(redo->entry->data, len, redo->chain);
   qfs_put_u64(qfs_put_u32(redo->entry->data, (guint32)(len - HEAD_BYTES)), sum);
   if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len,
                                    (sqlite3_int64)redo->at) != SQLITE_OK) {
     redo->has_rest = TRUE; /* it may have been written all the same */
+    set_last(redo, NULL);
     qfs_redo_cut(redo);
     return FALSE;
   }
@@ -341,14 +389,15 @@ static gboolean read_file(QfsRedo *redo, GBytes **out_bytes) {
 }
 
 /* FALSE: there is none, or one that is damaged. */
-static gboolean take_record(const guint8 **from, const guint8 *end, GPtrArray *out) {
-  QfsRecord *record = get_record(from, end);
+static gboolean take_record(QfsRedo *redo, const guint8 **from, const guint8 *end, GPtrArray *out) {
+  QfsRecord *record = get_record(redo->last, from, end);
+  set_last(redo, record);
   if (record != NULL)
     g_ptr_array_add(out, record);
   return record != NULL && qfs_record_is_sound(record);
 }
 
-static gboolean take_intent(const guint8 **from, const guint8 *end, GPtrArray *out) {
+static gboolean take_intent(QfsRedo *redo, const guint8 **from, const guint8 *end, GPtrArray *out) {
   QfsIntent *intent = qfs_intent_new(get_u64(*from), NULL);
   const guint64 n = get_u64(*from + 8);
   g_ptr_array_add(out, intent);
@@ -356,7 +405,7 @@ static gboolean take_intent(const guint8 **from, const guint8 *end, GPtrArray *o
   if (n > 0)
     intent->records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   for (guint64 i = 0; i < n; i++)
-    if (!take_record(from, end, intent->records))
+    if (!take_record(redo, from, end, intent->records))
       return FALSE;
   return TRUE;
 }
@@ -368,8 +417,8 @@ typedef struct {
   gboolean failed;
 } ChunkSource;
 
-static gboolean take_parts(const guint8 *from, const guint8 *end, ChunkSource *source,
-                           QfsChanges *out) {
+static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
+                           ChunkSource *source, QfsChanges *out) {
   while (from < end) {
     const guint32 kind = kind_at(from, end);
     if (kind == KIND_CHUNK) {
@@ -378,8 +427,8 @@ static gboolean take_parts(const guint8 *from, const guint8 *end, ChunkSource *s
       if (!qfs_blocks_has(source->blocks, placed, &source->failed) &&
           !BROKEN(storage_entry_without_bytes))
         return FALSE;
-    } else if (kind == KIND_INTENT ? !take_intent(&from, end, out->intents)
-                                   : !take_record(&from, end, out->records)) {
+    } else if (kind == KIND_INTENT ? !take_intent(redo, &from, end, out->intents)
+                                   : !take_record(redo, &from, end, out->records)) {
       return FALSE;
     }
   }
@@ -387,9 +436,10 @@ static gboolean take_parts(const guint8 *from, const guint8 *end, ChunkSource *s
 }
 
 /* What one entry has, all or nothing. */
-static gboolean take_entry(const guint8 *entry, gsize len, ChunkSource *source, QfsChanges *out) {
+static gboolean take_entry(QfsRedo *redo, const guint8 *entry, gsize len, ChunkSource *source,
+                           QfsChanges *out) {
   const guint records = out->records->len, chunks = out->chunks->len, intents = out->intents->len;
-  if (take_parts(entry + HEAD_BYTES, entry + len, source, out))
+  if (take_parts(redo, entry + HEAD_BYTES, entry + len, source, out))
     return TRUE;
   g_ptr_array_set_size(out->records, (int)records);
   g_array_set_size(out->chunks, chunks);
@@ -407,7 +457,7 @@ static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkS
   if (len > MIN(size - redo->at, ENTRY_MAX_BYTES) || len == HEAD_BYTES)
     return FALSE;
   const guint64 sum = get_u64(entry + 4);
-  if (sum != sum_of(entry, len, redo->chain) || !take_entry(entry, len, source, out))
+  if (sum != sum_of(entry, len, redo->chain) || !take_entry(redo, entry, len, source, out))
     return FALSE;
   redo->at += len;
   redo->chain = sum;
@@ -427,5 +477,6 @@ gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChange
   ChunkSource source = {blocks, FALSE};
   while (next_entry(redo, data, size, &source, changes)) {
   }
+  set_last(redo, NULL); /* it may be of an entry that does not count */
   return !source.failed || BROKEN(storage_redo_ends_at_read_error);
 }

@@ -25,6 +25,8 @@
  *      grows ahead by, or entries of another salt when the next one is appended. (An entry that was
  *      damaged and is written again, byte for byte, would otherwise bring back those that followed
  *      it.)
+ *  R5. A record leaves out the tail of the record before it, if that is of its key and its own tail
+ *      begins so. So chmod and an append log what they change, and not the value.
  *
  * Goes through SQLite's default VFS, as the file itself does. Threading: one thread at a time.
  */
@@ -60,7 +62,7 @@ gsize qfs_redo_size(const QfsRedo *redo);
 /* Deletes the file, which has nothing that counts. */
 void qfs_redo_delete(QfsRedo *redo);
 
-/* Bytes that they take in an entry. */
+/* Bytes that they take in an entry, at most. */
 gsize qfs_redo_record_size(const QfsRecord *record);
 gsize qfs_redo_entry_size(const QfsChanges *changes);
 

@@ -128,4 +128,5 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
 
 void qfs_key_bump(QfsCoordinator *c, guint64 hash) {
   c->key_counters[hash % QFS_KEY_COUNTERS]++;
+  qfs_new_directories_note_key(&c->new_directories, hash);
 }

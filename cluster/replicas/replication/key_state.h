@@ -41,6 +41,19 @@ void qfs_key_bump(QfsCoordinator *c, guint64 hash);
  * there (again). Nothing is sent before the next qfs_writes_dispatch. */
 void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node);
 
+/* ---- names that a new directory lacks: new_directories.c ---- */
+
+typedef struct {
+  guint64 first, last; /* these numbers were given in a row */
+  guint8 *changed;     /* bits of the keys that changed since; NULL: no number was given */
+  guint n_set;
+} QfsNewDirectories;
+
+void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number); /* it is given now */
+void qfs_new_directories_note_key(QfsNewDirectories *dirs, guint64 hash);      /* it may change */
+/* TRUE: the key never had a row. FALSE: it may have one. */
+gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash);
+
 /* ---- versions used lately: record_cache.c ---- */
 
 #define QFS_ABSENCES 64

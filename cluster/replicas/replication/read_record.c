@@ -224,7 +224,8 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
     return;
   }
   QfsRecord *known = fetch->base ? qfs_record_cache_find(c, fetch->key, fetch->hash) : NULL;
-  if (known != NULL || (fetch->base && qfs_record_cache_is_absent(c, fetch->key, fetch->hash))) {
+  if (known != NULL || (fetch->base && qfs_record_cache_is_absent(c, fetch->key, fetch->hash)) ||
+      qfs_new_directories_lack(&c->new_directories, fetch->key, fetch->hash)) {
     g_autoptr(QfsRecord) held = known != NULL ? qfs_record_ref(known) : NULL;
     fetch_end(c, fetch, QFS_OK, held);
     return;

@@ -179,7 +179,10 @@ void qfs_ceiling_raise(QfsCoordinator *c) {
 guint64 qfs_next_number(QfsCoordinator *c) {
   if (c->next_number + QFS_NUMBERS_AHEAD / 2 > c->number_ceiling)
     qfs_ceiling_raise(c);
-  return c->next_number < c->number_ceiling ? ++c->next_number : 0;
+  if (c->next_number >= c->number_ceiling)
+    return 0;
+  qfs_new_directories_note_number(&c->new_directories, ++c->next_number);
+  return c->next_number;
 }
 
 guint64 qfs_coordinator_number(QfsCoordinator *c) {

@@ -1,0 +1,46 @@
+/* new_directories.c - names that a new directory certainly lacks.
+ *
+ * tar, cp and git make a directory and fill it, and the kernel looks each name up before it creates
+ * it. Two nodes would have to say that there is no such row. But all that is in a directory whose
+ * number this coordinator gave was written by this coordinator. So a Bloom filter with one hash
+ * function, of the keys that changed since, proves the other keys absent (Bloom, CACM 13(7), 1970).
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+#define BITS (1u << 20)
+/* With more bits set it forgets all directories, and begins anew. */
+#define SET_MAX (BITS / 8)
+
+/* The low bits choose the key's counter. */
+static guint bit_of(guint64 hash) {
+  return (guint)(hash >> 32) % BITS;
+}
+
+static gboolean is_set(const QfsNewDirectories *dirs, guint bit) {
+  return (dirs->changed[bit / 8] >> bit % 8 & 1) != 0;
+}
+
+void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number) {
+  if (dirs->changed == NULL || number != dirs->last + 1 || dirs->n_set > SET_MAX) {
+    g_free(dirs->changed);
+    *dirs = (QfsNewDirectories){.first = number, .changed = g_malloc0(BITS / 8)};
+  }
+  dirs->last = number;
+}
+
+void qfs_new_directories_note_key(QfsNewDirectories *dirs, guint64 hash) {
+  const guint bit = bit_of(hash);
+  if (dirs->changed == NULL || is_set(dirs, bit) || BROKEN(new_directory_stays_empty))
+    return;
+  dirs->changed[bit / 8] |= (guint8)(1u << bit % 8);
+  dirs->n_set++;
+}
+
+gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash) {
+  if (dirs->changed == NULL || is_set(dirs, bit_of(hash)))
+    return FALSE;
+  const guint64 dir = qfs_key_dir(key);
+  return dir > QFS_ROOT_NUMBER && dir <= dirs->last &&
+         (dir >= dirs->first || BROKEN(old_directory_is_new));
+}
