@@ -1,7 +1,6 @@
 /* fs.c - see fs.h: mounting and unmounting. */
 #include "fs/kernel/atime.h"
 #include "fs/kernel/coherence.h"
-#include "fs/kernel/direct_map.h"
 #include "fs/kernel/foreign.h"
 #include "fs/kernel/handle.h"
 #include "fs/kernel/name_limit.h"
@@ -9,6 +8,7 @@
 #include "fs/kernel/notify.h"
 #include "fs/kernel/patches.h"
 #include "fs/kernel/paths.h"
+#include "fs/kernel/transport.h"
 #include "fs/kernel/walks.h"
 #include "fs/ops/ops_control.h"
 #include "fs/ops/ops_lock.h"
@@ -138,7 +138,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
   static const unsigned wanted =
       FUSE_CAP_ASYNC_READ | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_READDIRPLUS |
       FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_ASYNC_DIO |
-      FUSE_CAP_EXPIRE_ONLY | FUSE_CAP_CACHE_SYMLINKS | QFS_CAP_DIRECT_MAP | FUSE_CAP_POSIX_ACL |
+      FUSE_CAP_EXPIRE_ONLY | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL |
       /* the umask counts only where there is no default list */
       FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT;
   /* Not: killpriv (the kernel clears set-id bits by SETATTR, and the engine on writes), automatic
@@ -236,6 +236,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->is_shared = qfs_engine_is_shared(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
+  fs->wants_uring = !config->nouring && !fs->is_shared;
   fs->uid = config->uid;
   fs->gid = config->gid;
   fs->ready = config->ready;
@@ -272,6 +273,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_control_on_wake(fs->control, poll_wake);
   qfs_control_on_names(fs->control, qfs_names_known);
   qfs_control_on_paths(fs->control, qfs_paths_of_key, qfs_paths_record);
+  qfs_control_on_transport(fs->control, qfs_transport_queues);
   qfs_control_set_metrics_url(fs->control, config->metrics_url);
   if (fs->is_shared)
     listen_to_other_hosts(fs);
@@ -285,8 +287,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
     return NULL;
   }
   fs->own = qfs_own_mount_at(mount_on, fuse_session_fd(fs->se));
-  if (!qfs_direct_map_allow(fs->se))
-    g_warning("files that are being replaced can't be mapped MAP_SHARED: %s", g_strerror(errno));
+  qfs_transport_open(fs);
   return fs;
 }
 
@@ -390,6 +391,7 @@ void qfs_fs_free(QfsFs *fs) {
     drain(fs, G_USEC_PER_SEC / 4);
     qfs_notify_quiesce(fs->notify);
     qfs_calls_cut_off(fs);
+    qfs_session_hang_up(fs->session);
     unmount(fs);
     if (fs->is_shared)
       fs->engine->ops->listen(fs->engine, NULL, NULL);

@@ -7,7 +7,7 @@ configure_file(output: 'version.h', configuration: version_conf)
 fuse_args = fuse_dep.version().version_compare('< 3.16.1') ? ['-DQFS_FUSE_EXPIRE_HAS_FLAGS'] : []
 options_src = files('mount/options.c', 'mount/options_etcd.c', 'mount/option_values.c')
 fs_lib = static_library('fs',
-  'fs.c', 'kernel/engine_requests.c', 'kernel/dir_times.c', 'mount/mountpoint.c', 'mount/own_mount.c', 'kernel/session.c', 'util/timer.c', 'kernel/notify.c', 'kernel/paths.c', 'kernel/call.c', 'kernel/inode.c', 'kernel/handle.c', 'kernel/readers_and_truncation.c', 'kernel/pages.c', 'kernel/former.c', 'kernel/direct_map.c',
+  'fs.c', 'kernel/engine_requests.c', 'kernel/dir_times.c', 'mount/mountpoint.c', 'mount/own_mount.c', 'kernel/session.c', 'util/timer.c', 'kernel/notify.c', 'kernel/paths.c', 'kernel/call.c', 'kernel/inode.c', 'kernel/handle.c', 'kernel/readers_and_truncation.c', 'kernel/pages.c', 'kernel/former.c', 'kernel/transport.c', 'kernel/uring.c',
   'ops/ops_attr.c', 'ops/ops_open.c', 'ops/ops_file.c', 'ops/ops_name.c', 'ops/ops_link.c', 'kernel/names.c', 'kernel/name_count.c', 'ops/ops_dir.c', 'ops/ops_control.c', 'ops/ops_rpc.c', 'ops/ops_keys.c', 'ops/ops_xattr.c',
   'kernel/atime.c', 'kernel/patches.c', 'kernel/name_limit.c',
   'kernel/coherence.c', 'kernel/walks.c', 'kernel/moves.c', 'kernel/following.c', 'kernel/foreign.c', 'ops/ops_lock.c', 'ops/ops_flush.c',
@@ -17,6 +17,6 @@ fs_lib = static_library('fs',
   'past/routing.c', 'past/nodes.c', 'past/moments.c', 'past/files.c', 'past/listing.c', 'util/moment_name.c', 'control/status_past.c',
   options_src, 'util/failure.c',
   'control/status_shared.c', 'control/status_values.c', 'control/verdict_shared.c',
-  c_args: fuse_args, dependencies: [cluster_dep, fuse_dep, json_dep, math_dep], include_directories: root_inc)
+  c_args: fuse_args, dependencies: [cluster_dep, fuse_dep, uring_dep, json_dep, math_dep], include_directories: root_inc)
 fs_dep = declare_dependency(link_with: fs_lib, include_directories: root_inc,
-  dependencies: [cluster_dep, fuse_dep, json_dep, math_dep])
+  dependencies: [cluster_dep, fuse_dep, uring_dep, json_dep, math_dep])

@@ -76,6 +76,10 @@ void qfs_control_on_paths(QfsControl *control, char *(*path)(const char *key, gp
 /* Where the metrics are served, too: told by `status` and `status.json`. Copied; NULL: nowhere.
  * Before the first request. */
 void qfs_control_set_metrics_url(QfsControl *control, const char *url);
+/* How many queues of io_uring bring the kernel's requests. 0: /dev/fuse does, and *out_why may be a
+ * constant phrase. */
+typedef guint (*QfsControlTransport)(gpointer user_data, const char **out_why);
+void qfs_control_on_transport(QfsControl *control, QfsControlTransport transport);
 /* What `metrics` says, newly allocated. */
 char *qfs_control_metrics(QfsControl *control);
 

@@ -17,7 +17,8 @@ struct QfsControl {
   QfsBusiest *busiest;
   QfsEngine *engine;
   char *mountpoint;
-  char *metrics_url; /* NULL: nowhere */
+  QfsControlTransport transport; /* NULL: nobody tells */
+  char *metrics_url;             /* NULL: nowhere */
   QfsControlChanged changed;
   gpointer user_data;
   QfsEvents *events;

@@ -89,7 +89,7 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
   }
   inode->shared.replaced = write->after->timestamp;
   if (!inode->pending)
-    qfs_inode_clear_debts_locked(inode); /* handle.h H1 */
+    qfs_inode_clear_debts_locked(fs, inode); /* handle.h H1 */
 }
 
 /* The file stays at its key. */

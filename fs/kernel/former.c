@@ -67,7 +67,7 @@ GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *
     while (g_hash_table_iter_next(&iter, &name, NULL))
       qfs_paths_forget_name_locked(fs, name, FALSE);
   }
-  qfs_inode_clear_debts_locked(inode);
+  qfs_inode_clear_debts_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, NULL);
   return g_slist_concat(pins, qfs_former_begin_locked(inode, last));
 }

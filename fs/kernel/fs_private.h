@@ -127,13 +127,18 @@ struct QfsFs {
   GMutex calls_lock;
   GQueue calls; /* calls_lock: every QfsCall alive */
 
-  guint protocol_minor;   /* constant after INIT: of the kernel's FUSE protocol */
-  gint init_answered;     /* atomic: direct_map.h */
-  gint in_flight;         /* atomic */
-  gint closing;           /* atomic: no new publication is waited for */
-  gint is_tight;          /* atomic: see qfs_fs_is_tight */
-  gint64 quorum_until_us; /* atomic by calls_lock: a quorum was seen less than 10 ms ago */
-  gint64 warned_second;   /* calls_lock: rate limit of the log */
+  guint protocol_minor; /* constant after INIT: of the kernel's FUSE protocol */
+  /* transport.h; constant once INIT is answered */
+  gint init_answered; /* atomic */
+  gboolean wants_uring;
+  struct QfsUring *uring;    /* atomic */
+  const char *without_uring; /* why */
+  gint debts;                /* atomic, written under `lock`: handles that owe (handle.h H1) */
+  gint in_flight;            /* atomic */
+  gint closing;              /* atomic: no new publication is waited for */
+  gint is_tight;             /* atomic: see qfs_fs_is_tight */
+  gint64 quorum_until_us;    /* atomic by calls_lock: a quorum was seen less than 10 ms ago */
+  gint64 warned_second;      /* calls_lock: rate limit of the log */
   guint warned;
 };
 
@@ -196,6 +201,8 @@ int qfs_session_run(QfsSession *session);
 void qfs_session_stop(QfsSession *session); /* async-signal-safe */
 /* after run: disks keep threads of it, which will use the QfsFs */
 gboolean qfs_session_is_held_up(QfsSession *session);
+/* after run, when all calls are answered: nothing of it keeps the connection open */
+void qfs_session_hang_up(QfsSession *session);
 void qfs_session_free(QfsSession *session);
 /* For a request that the calling thread is about to submit. All, if it serves a request of the
  * kernel and no others wait for it; while others do it batches. */

@@ -58,6 +58,23 @@ void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
   g_mutex_unlock(&fs->lock);
 }
 
+/* A control file may be about any file. */
+gboolean qfs_handle_may_await_release(QfsFs *fs, fuse_ino_t ino) {
+  if (g_atomic_int_get(&fs->debts) == 0)
+    return FALSE;
+  g_mutex_lock(&fs->lock);
+  const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
+  const gboolean may = inode == NULL || inode->control || qfs_inode_owes_locked(inode);
+  g_mutex_unlock(&fs->lock);
+  return may;
+}
+
+void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes) {
+  if (owes != handle->owes)
+    g_atomic_int_add(&fs->debts, owes ? 1 : -1);
+  handle->owes = owes;
+}
+
 static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
 
 static void orphan_removed(QfsRequest *request, gpointer user_data) {
@@ -105,6 +122,7 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   QfsInode *inode = handle->inode;
   pins = qfs_meeting_closed_locked(fs, handle, pins);
   g_queue_unlink(&inode->handles, &handle->link);
+  qfs_handle_set_owes_locked(fs, handle, FALSE);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   qfs_inode_trim_locked(inode);
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -211,9 +229,9 @@ gboolean qfs_inode_owes_locked(const QfsInode *inode) {
   return FALSE;
 }
 
-void qfs_inode_clear_debts_locked(QfsInode *inode) {
+void qfs_inode_clear_debts_locked(QfsFs *fs, QfsInode *inode) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next)
-    ((QfsHandle *)l->data)->owes = FALSE;
+    qfs_handle_set_owes_locked(fs, l->data, FALSE);
 }
 
 typedef struct {
@@ -262,7 +280,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   }
   gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
   if (status == QFS_OK || newer) { /* newer: published by somebody else since the open */
-    qfs_inode_clear_debts_locked(inode);
+    qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
   } else if (pub->call != NULL) {
     pub->call->failure = status;
@@ -288,7 +306,7 @@ static void publication_submit_unlock(Publication *pub) {
   QfsFs *fs = pub->fs;
   QfsInode *inode = pub->inode;
   if (inode->key == NULL || !qfs_inode_owes_locked(inode)) { /* renamed over, or cancelled */
-    qfs_inode_clear_debts_locked(inode);
+    qfs_inode_clear_debts_locked(fs, inode);
     publication_end_unlock(pub);
     return;
   }

@@ -21,6 +21,10 @@
  * (cluster/replicas/runtime/effects.h). So no thread does that while it listens, or has a request
  * that is not submitted yet; and the end does not wait for it.
  *
+ * Over io_uring (uring.h) this loop gets only FORGET and INTERRUPT. The threads of the queues serve the
+ * rest, and always do the nodes' work. There a request that may depend on a RELEASE first waits until
+ * all queues are read.
+ *
  * Stopping: an eventfd wakes the listener, whatever files are open. Notifications under way may
  * wait for pages whose READ only this loop answers, so it serves until they are through, at most
  * STOP_US.
@@ -29,6 +33,7 @@
  */
 #include "fs/kernel/handle.h"
 #include "fs/kernel/notify.h"
+#include "fs/kernel/transport.h"
 #include "fs/kernel/walks.h"
 
 #include <fcntl.h>
@@ -70,6 +75,8 @@ typedef struct {
   struct fuse_buf buf; /* mem: malloc'ed by libfuse, of its size */
   gboolean taken;      /* the current request's bytes went to a GBytes */
   pid_t pid;           /* whose request the current one is */
+  guint opcode;
+  gboolean is_of_queue; /* of io_uring: it is no listener */
   gboolean may_run_inline;
   gint64 now;        /* when the current request came */
   gint64 since_us;   /* qfs_session_since_us */
@@ -143,7 +150,8 @@ QfsInline qfs_session_runs_inline(void) {
   if (worker == NULL)
     return QFS_INLINE_NOTHING;
   if (worker->may_run_inline) {
-    g_atomic_int_set(&worker->session->inline_for, worker->pid);
+    if (!worker->is_of_queue)
+      g_atomic_int_set(&worker->session->inline_for, worker->pid);
     return QFS_INLINE_ALL;
   }
   if (worker->batched_us == 0)
@@ -155,9 +163,8 @@ gint64 qfs_session_request(guint *out_opcode) {
   const Worker *worker = current_worker;
   if (worker == NULL)
     return g_get_monotonic_time();
-  const struct fuse_in_header *header = worker->buf.mem;
   if (out_opcode != NULL)
-    *out_opcode = header->opcode;
+    *out_opcode = worker->opcode;
   return worker->now;
 }
 
@@ -174,6 +181,9 @@ static void release_nodes(Worker *worker) {
 
 gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
   struct pollfd device = {.fd = fuse_session_fd(session->fs->se), .events = POLLIN};
+  QfsUring *uring = qfs_transport_uring(session->fs);
+  if (uring != NULL && qfs_uring_queues(uring) > 0)
+    return qfs_uring_has_read(uring, until_us);
   /* One that is being copied from the kernel is not told by poll(2). */
   return __atomic_load_n(&session->drained_us, __ATOMIC_SEQ_CST) > until_us ||
          (poll(&device, 1, 0) == 0 && g_atomic_int_get(&session->rests));
@@ -181,7 +191,7 @@ gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
 
 void qfs_session_hand_over(void) {
   QfsSession *session = current_worker != NULL ? current_worker->session : NULL;
-  if (session == NULL)
+  if (session == NULL || current_worker->is_of_queue)
     return;
   g_mutex_lock(&session->lock);
   if (!session->listening && session->sleeping > 0) {
@@ -214,19 +224,22 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
 
 /* --- receiving --- */
 
-static void announce(QfsFs *fs, const struct fuse_buf *buf) {
-  const struct fuse_in_header *header = buf->mem;
+static void announce(gconstpointer request, gpointer data) {
+  QfsFs *fs = data;
+  const struct fuse_in_header *header = request;
   qfs_control_count_request(fs->control, header->opcode);
   if (qfs_is_past_ino(header->nodeid))
     return;
-  if (header->opcode == FUSE_WRITE && buf->size >= sizeof *header + sizeof(struct fuse_write_in)) {
+  if (header->opcode == FUSE_WRITE &&
+      header->len >= sizeof *header + sizeof(struct fuse_write_in)) {
     const struct fuse_write_in *write = (const void *)(header + 1);
     qfs_handle_announce_write(fs, write->fh);
   }
   /* write(2) may begin with them */
   if (header->opcode == FUSE_GETXATTR || header->opcode == FUSE_GETATTR)
     qfs_handle_announce_question(fs, header->nodeid, (pid_t)header->pid);
-  if (header->opcode != FUSE_RELEASE || buf->size < sizeof *header + sizeof(struct fuse_release_in))
+  if (header->opcode != FUSE_RELEASE ||
+      header->len < sizeof *header + sizeof(struct fuse_release_in))
     return;
   const struct fuse_release_in *release = (const void *)(header + 1);
   qfs_handle_announce_release(fs, release->fh);
@@ -254,7 +267,8 @@ static void wait_for_request(QfsSession *session) {
 
 /* Requests keep coming, and nothing is under way whose threads need the processor. */
 static gboolean spin_pays(const QfsSession *session, gint64 now) {
-  return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0;
+  return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0 &&
+         qfs_transport_uring(session->fs) == NULL;
 }
 
 /* Reads one request into worker->buf. *out_waited: it came after this call began. -EAGAIN: there is
@@ -375,7 +389,7 @@ static gboolean receive(Worker *worker) {
   }
   gint64 now = g_get_monotonic_time();
   if (res > 0)
-    announce(session->fs, &worker->buf);
+    announce(worker->buf.mem, session->fs);
 
   g_mutex_lock(&session->lock);
   session->backlog = waited ? 0 : session->backlog + 1;
@@ -403,6 +417,56 @@ static gboolean receive(Worker *worker) {
   return res > 0;
 }
 
+/* --- over io_uring --- */
+
+static gboolean may_await_release(QfsFs *fs, const struct fuse_in_header *header) {
+  switch (header->opcode) {
+  case FUSE_READ:
+  case FUSE_WRITE: /* it publishes what others owe */
+  case FUSE_LOOKUP:
+  case FUSE_CREATE:
+    return FALSE;
+  case FUSE_GETXATTR: { /* the kernel asks for this between `>` and its write */
+    const char *name = (const char *)(header + 1) + sizeof(struct fuse_getxattr_in);
+    return !g_str_has_prefix(name, "security.") && qfs_handle_may_await_release(fs, header->nodeid);
+  }
+  case FUSE_OPEN:
+  case FUSE_GETATTR:
+  case FUSE_SETATTR:
+    return qfs_handle_may_await_release(fs, header->nodeid);
+  default:
+    return !is_by_the_way(header) && qfs_handle_may_await_release(fs, 0);
+  }
+}
+
+static void serve_from_queue(gpointer request, gpointer data) {
+  QfsFs *fs = data;
+  const struct fuse_in_header *header = request;
+  Worker worker = {.session = fs->session,
+                   .buf = {.size = header->len, .mem = request},
+                   .taken = TRUE, /* the buffer is the entry's */
+                   .opcode = header->opcode,
+                   .is_of_queue = TRUE,
+                   .may_run_inline = TRUE,
+                   .now = g_get_monotonic_time()};
+  if (may_await_release(fs, header))
+    qfs_uring_wait_until_read(qfs_transport_uring(fs), worker.now);
+  current_worker = &worker;
+  fuse_session_process_buf(fs->se, &worker.buf);
+  current_worker = NULL;
+}
+
+/* What comes by /dev/fuse in any case. */
+static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
+  const struct fuse_interrupt_in *interrupt = (const void *)(header + 1);
+  if (header->opcode == FUSE_INIT)
+    qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, fs});
+  else if (header->opcode == FUSE_INTERRUPT && qfs_transport_uring(fs) != NULL)
+    qfs_uring_wait_until_served(qfs_transport_uring(fs), interrupt->unique);
+}
+
+/* --- serving --- */
+
 static gpointer serve(gpointer data) {
   Worker *worker = data;
   QfsSession *session = worker->session;
@@ -414,6 +478,8 @@ static gpointer serve(gpointer data) {
     if (!receive(worker))
       break;
     worker->taken = FALSE;
+    worker->opcode = ((const struct fuse_in_header *)worker->buf.mem)->opcode;
+    prepare_for_queues(fs, worker->buf.mem);
     const gint64 batched_us = worker->batched_us;
     if (fs->is_shared)
       worker->since_us = qfs_walks_note_request(fs, &worker->buf);
@@ -485,7 +551,10 @@ int qfs_session_run(QfsSession *session) {
   for (guint i = 0; i < fs->threads; i++)
     threads[i] = g_thread_new("qfs-session", serve, &workers[i]);
   pthread_sigmask(SIG_SETMASK, &before, NULL);
-  if (!wait_for_threads(session)) /* they go on with all that when their disks answer */
+  const gboolean have_ended = wait_for_threads(session);
+  if (qfs_transport_uring(fs) != NULL)
+    qfs_uring_stop(qfs_transport_uring(fs), HELD_UP_US);
+  if (!have_ended) /* they go on with all that when their disks answer */
     return session->failed ? -1 : 0;
   for (guint i = 0; i < fs->threads; i++)
     g_thread_join(threads[i]);
@@ -508,12 +577,19 @@ gboolean qfs_session_is_held_up(QfsSession *session) {
   g_mutex_lock(&session->lock);
   const gboolean held_up = session->running > 0;
   g_mutex_unlock(&session->lock);
-  return held_up;
+  QfsUring *uring = qfs_transport_uring(session->fs);
+  return held_up || (uring != NULL && qfs_uring_is_held_up(uring));
+}
+
+void qfs_session_hang_up(QfsSession *session) {
+  if (qfs_transport_uring(session->fs) != NULL)
+    qfs_uring_hang_up(qfs_transport_uring(session->fs));
 }
 
 void qfs_session_free(QfsSession *session) {
   if (session == NULL)
     return;
+  g_clear_pointer(&session->fs->uring, qfs_uring_free);
   close(session->stop_fd);
   g_mutex_clear(&session->lock);
   g_cond_clear(&session->wake);

@@ -106,7 +106,8 @@ static guint node_of_name(const char *name) {
 }
 
 static gboolean is_flag(const char *name) {
-  static const char *const flags[] = {"sync", "async", "ephemeral", "existing", "faults"};
+  static const char *const flags[] = {"sync",     "async",  "ephemeral",
+                                      "existing", "faults", "nouring"};
   return in_table(name, flags, G_N_ELEMENTS(flags)) ||
          in_table(name, fuse_names, G_N_ELEMENTS(fuse_names)) ||
          in_table(name, ignored_names, G_N_ELEMENTS(ignored_names));
@@ -167,6 +168,8 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
     options->ephemeral = TRUE;
   else if (strcmp(name, "existing") == 0)
     options->engine.existing = TRUE;
+  else if (strcmp(name, "nouring") == 0)
+    options->nouring = TRUE;
   else if (strcmp(name, "faults") == 0)
     options->engine.faults = TRUE;
   else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
@@ -189,7 +192,7 @@ static gboolean is_known_otherwise(const char *item) {
 
 static gboolean is_of_embedded(const char *name) {
   static const char *const names[] = {"store",     "nodes",  "replicas", "scrub_period", "size",
-                                      "ephemeral", "faults", "history",  "history_step"};
+                                      "ephemeral", "faults", "history",  "history_step", "nouring"};
   return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
 }
 

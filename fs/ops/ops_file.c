@@ -381,9 +381,9 @@ static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pi
   QfsHandle *handle = call->handle;
   qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
-    qfs_inode_clear_debts_locked(inode); /* truncations so far are in it */
+    qfs_inode_clear_debts_locked(fs, inode); /* truncations so far are in it */
   if (request->flags & QFS_WRITE_CREATE) {
-    qfs_inode_clear_debts_locked(inode);
+    qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
   }
   /* in place: who reads the value that a > has replaced goes on with that */

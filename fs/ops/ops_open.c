@@ -226,7 +226,8 @@ static void open_writer_unlock(QfsCall *call) {
     return;
   }
   QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
-  handle->truncates = handle->replacing = handle->owes = truncates;
+  handle->truncates = handle->replacing = truncates;
+  qfs_handle_set_owes_locked(call->fs, handle, truncates);
   handle->emptied_ns = truncates ? qfs_fs_now_ns() : 0;
   handle->keeps_setid = call->uid == 0;
   if (truncates && inode->pending)
@@ -333,7 +334,7 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
   inode->shared.creator_gid = call->gid;
   inode->xattrs = g_steal_pointer(&call->xattrs);
   QfsHandle *handle = qfs_handle_new_locked(fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
-  handle->owes = TRUE;
+  qfs_handle_set_owes_locked(fs, handle, TRUE);
   handle->truncates = handle->replacing = (call->fi.flags & O_TRUNC) != 0;
   handle->emptied_ns = handle->truncates ? qfs_fs_now_ns() : 0;
   call->inode = inode; /* the call has the first reference */

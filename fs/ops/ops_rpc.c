@@ -149,7 +149,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   } else if (inode != NULL && inode->pending) {
     /* no page of it is cached: it goes on as what was published */
     qfs_notify_attr(fs->notify, inode->ino);
-    qfs_inode_clear_debts_locked(inode);
+    qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
   } else if (inode != NULL && was_linked(inode, request)) {

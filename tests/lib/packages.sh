@@ -22,6 +22,7 @@ glib-2.0 >= 2.74|libglib2.0-dev
 json-glib-1.0 >= 1.6|libjson-glib-dev
 sqlite3 >= 3.40|libsqlite3-dev
 libxxhash >= 0.8|libxxhash-dev
+liburing >= 2.3|liburing-dev
 libmicrohttpd >= 0.9.75|libmicrohttpd-dev
 libcurl >= 7.88|libcurl4-openssl-dev
 libnghttp2 >= 1.52|libnghttp2-dev

@@ -98,6 +98,9 @@ mount_tests = {
   'times': 400,
   'space': 400,
   'sparse': 300,
+  'patches': 300,
+  'steps': 300,
+  'uring': 400,
   'attributes': 300,
   'setid': 300,
   'acl': 300,
@@ -129,7 +132,8 @@ not_over_etcd = {
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_past', 'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],
   'it counts the rows that replicas keep': [
-    'gc', 'reclaim'],
+    'gc', 'reclaim', 'patches', 'steps'],
+  'a mount of etcd uses no io_uring': ['uring'],
   'a store in etcd keeps no past; etcd_status tests that it says so': [
     'past', 'past_model', 'past_room', 'undelete', 'backup'],
   'it copies between stores of its own': ['copy'],

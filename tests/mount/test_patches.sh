@@ -1,0 +1,84 @@
+#!/usr/bin/env bash
+# Goal: a short write within a long file is stored as a patch of its own size, survives kill -9, and joins its chunk later. No reader,
+# snapshot, time or timestamp notices the join.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
+options=nodes=3,noatime,history_step=3600000
+
+# update FILE COUNT SEED [PID]: writes 8 KiB so many times into the mount's FILE and into its model; then kills PID at once.
+update() {
+  python3 - "$mnt/$1" "$work/$1" "${@:2}" <<'END'
+import os, random, sys
+files, draw = [os.open(path, os.O_WRONLY) for path in sys.argv[1:3]], random.Random(sys.argv[4])
+size = os.fstat(files[1]).st_size
+for _ in range(int(sys.argv[3])):
+    page, offset = draw.randbytes(8192), draw.randrange(size - 8192)
+    for file in files:
+        os.pwrite(file, page, offset)
+if len(sys.argv) > 5:
+    os.kill(int(sys.argv[5]), 9)
+END
+}
+make_file() { random_bytes 1048576 >"$work/$1" && cp "$work/$1" "$mnt/$1"; }
+is_right() { dd if="$mnt/$1" iflag=direct bs=1M status=none | cmp - "$work/${2:-$1}"; }
+# The patches that no whole row has replaced.
+unjoined() {
+  wait_for_tables
+  sql 1 "select $1 from chunks p where patch_offset is not null and not exists (select 1 from chunks w where w.patch_offset is null and
+         (w.object_unique, w.idx) = (p.object_unique, p.idx) and w.version > p.version) ${2-}"
+}
+all_joined() { [ "$(unjoined 'count(*)')" = 0 ]; }
+version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.timestamp "$mnt/$1"; }
+
+mount_store $options,history=0 || exit 1
+make_file file
+update file 200 1
+before=$(version file)
+passes "a file reads as it was updated" is_right file
+passes "its patches are joined" within 60 all_joined
+has_rows() { [ "$(sql 1 'select count(*) from chunks')" = "$1" ]; }
+passes "and then each chunk is one row again" within 60 has_rows 16
+passes "it reads the same" is_right file
+is "$(version file)" "$before" "with the same size, times and timestamp"
+
+update file 50 2
+mv "$mnt/file" "$mnt/moved"
+passes "a file that was renamed meanwhile is joined, too" within 60 all_joined
+mv "$mnt/moved" "$mnt/file"
+
+truncate -s 1M "$mnt/sparse" "$work/sparse"
+update sparse 200 3
+passes "a file with holes reads as it was updated" is_right sparse
+passes "and is joined" within 60 all_joined
+passes "and reads the same" is_right sparse
+rm "$mnt/sparse"
+
+update file 2000 4 "$daemon"
+kill_daemon
+mount_store $options || exit 1
+passes "each update survives kill -9" is_right file
+is "$(unjoined 'max(bytes)')" 8192 "a patch has the bytes of its write, and no more"
+passes "no chunk has more than 16" test "$(unjoined 'count(*)' 'group by idx order by 1 desc limit 1')" -le 16
+passes "patches share blocks" test "$(unjoined 'max(slot)')" -gt 0
+passes "gc keeps them" within 60 "$QUORUMFS" gc "$mnt"
+passes "and a scrub finds no fault" within 60 "$QUORUMFS" scrub "$mnt"
+passes "so that the file is still right" is_right file
+
+mkdir "$mnt/.quorumfs/snapshots/patched"
+cp "$work/file" "$work/then"
+update file 400 5
+passes "later updates join what a crash has left" within 60 all_joined
+passes "the file is right" is_right file
+passes "and so is a snapshot with the old patches" cmp "$mnt/.quorumfs/snapshots/patched/file" "$work/then"
+
+set_state 1 down
+update file 100 6
+set_state 1 up
+passes "a node that missed patches catches up" within 60 is_up 1
+passes "and has the file" within 60 cmp "$mnt/.quorumfs/nodes/1/keys/file" "$work/file"
+
+update file 20 7
+unmount_store
+mount_store $options || exit 1
+passes "the file is right after an unmount" is_right file
+finish

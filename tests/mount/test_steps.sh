@@ -1,0 +1,61 @@
+#!/usr/bin/env bash
+# Goal: what tar and cp do costs nodes few steps: no read for a name in a new directory, a value once in the redo log, and no write
+# for a chown that changes nothing.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
+mount_store nodes=3,noatime,history=0 || exit 1
+
+# The engine's figures are a second old at most.
+metric() { sleep 1.2 && awk -v name="$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
+reads_to_fill() { # DIRECTORY
+  local i before
+  before=$(metric quorumfs_node_reads_total)
+  for i in $(seq 200); do echo "$i" >"$mnt/$1/$i"; done
+  echo $(($(metric quorumfs_node_reads_total) - before))
+}
+mkdir "$mnt/new" "$mnt/old"
+passes "200 names in a new directory cost hardly a read" test "$(reads_to_fill new)" -lt 100
+echo kept >"$mnt/old/kept"
+unmount_store
+mount_store nodes=3,noatime,history=0 || exit 1
+mkdir "$mnt/another"
+is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "the next mount finds what is in those directories"
+passes "there two nodes confirm that a name is new" test "$(reads_to_fill old)" -ge 200
+
+# written PYTHON: the bytes that the daemon writes meanwhile, in KiB.
+written() {
+  local before
+  within 60 is_settled
+  before=$(sed -n 's/^wchar: //p' "/proc/$daemon/io")
+  (cd "$mnt" && python3 -c "import os; $1")
+  echo $((($(sed -n 's/^wchar: //p' "/proc/$daemon/io") - before) / 1024))
+}
+random_bytes 60000 >"$mnt/value"
+passes "500 chmods do not log a value of 60 kB 500 times" \
+  test "$(written '[os.chmod("value", 0o600 + i % 8) for i in range(500)]')" -lt 30000
+cp "$mnt/value" "$work/value"
+chmod 640 "$mnt/value"
+echo more >"$mnt/log"
+for i in 1 2 3; do echo "$i" >>"$mnt/log"; done
+kill_daemon
+mount_store nodes=3,noatime,history=0 || exit 1
+passes "the value survives kill -9" cmp "$mnt/value" "$work/value"
+is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "and so do its mode, and appends"
+
+cat >"$work/chown.py" <<'END'
+import os, sys, time
+file = os.open(sys.argv[1], os.O_RDONLY)
+def is_stored(pause, uid):
+    os.fchmod(file, 0o644)
+    before = os.fstat(file).st_ctime_ns
+    time.sleep(pause)
+    os.fchown(file, uid, os.getgid())
+    return os.fstat(file).st_ctime_ns != before
+print(all(is_stored(0, os.getuid()) for _ in range(2000)), is_stored(0.01, os.getuid()),
+      os.getuid() != 0 or all(is_stored(0, 1 + i) and os.fstat(file).st_uid == 1 + i for i in range(50)))
+END
+read -r at_once later other < <(python3 "$work/chown.py" "$mnt/value")
+is "$at_once" False "a chown to the same owner right after a change stores nothing"
+is "$later" True "a later one sets the ctime"
+is "$other" True "and one to another owner always does"
+finish

@@ -1,0 +1,60 @@
+#!/usr/bin/env bash
+# Goal: a mount takes requests by io_uring where the kernel offers it, says so, and keeps its promises although the queues of the
+# processors have no common order. With /sys/module/fuse/parameters/enable_uring at Y all other mount tests use io_uring, too.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
+way() { sed -n 's/^requests *//p' "$mnt/.quorumfs/status"; }
+
+mount_store nouring || exit 1
+is "$(way)" "by /dev/fuse" "with nouring requests come by /dev/fuse"
+has "$(cat "$mnt/.quorumfs/status.json")" '"transport" : "/dev/fuse"' "and status.json says so"
+unmount_store
+
+mount_store || exit 1
+if [ "$(cat /sys/module/fuse/parameters/enable_uring 2>/dev/null)" != Y ]; then
+  is "$(way)" "by /dev/fuse: the kernel offers no io_uring" "status tells why there is no io_uring"
+  skip "requests come by io_uring" "the kernel offers none"
+elif [[ $(way) == *"may not use io_uring" ]]; then
+  skip "requests come by io_uring" "this process may not use it"
+else
+  has "$(way)" "by io_uring, a queue for each of" "requests come by io_uring"
+fi
+
+# The file stays open so long that nobody waits for its close any more.
+cat >"$work/order.py" <<'END'
+import os, sys, time
+processors, old = sorted(os.sched_getaffinity(0)), 0
+for i in range(10):
+    paths = [f"{sys.argv[1]}/{n}" for n in range(50)]
+    for path in paths:
+        with open(path, "w") as file:
+            file.write("old")
+    files = [os.open(path, os.O_WRONLY | os.O_TRUNC) for path in paths]
+    time.sleep(0.15)
+    for n, (path, file) in enumerate(zip(paths, files)):
+        os.close(file)
+        os.sched_setaffinity(0, {processors[n % len(processors)]})
+        old += os.getxattr(path, "user.quorumfs.timestamp") != os.getxattr(path, "user.quorumfs.timestamp")
+        with open(path) as reader:
+            old += reader.read() != ""
+print(old)
+END
+is "$(limited 200 python3 "$work/order.py" "$mnt")" 0 "who has emptied and closed a file finds it empty from another processor"
+
+# Each reader of events has a request that is not answered.
+for i in $(seq 20); do
+  cat "$mnt/.quorumfs/events" >"$work/events$i" &
+  echo $! | tee -a "$work/pids" >>"$work/readers"
+done
+all_heard() { echo new >"$mnt/told" && [ "$(grep -l told "$work"/events* | wc -l)" = 20 ]; }
+passes "20 waiting requests hold up no other one, and get their answers" within 60 all_heard
+mapfile -t readers <"$work/readers"
+kill "${readers[@]:1}"
+none_left() { ! kill -0 "${readers[@]:1}"; }
+within 60 none_left
+is "$?" 0 "a signal ends them"
+unmount_store
+passes "the daemon ends while one still waits" not is_mounted
+within 60 not kill -0 "${readers[0]}"
+is "$?" 0 "and that reader ends, too"
+finish
