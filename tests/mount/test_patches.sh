@@ -3,7 +3,7 @@
 # snapshot, time or timestamp notices the join.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-options=nodes=3,noatime,history_step=3600000
+options=nodes=3,replicas=3,noatime,history_step=3600000
 
 # update FILE COUNT SEED [PID]: writes 8 KiB so many times into the mount's FILE and into its model; then kills PID at once.
 update() {

@@ -3,7 +3,7 @@
 # for a chown that changes nothing.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store nodes=3,noatime,history=0 || exit 1
+mount_store noatime,history=0 || exit 1
 
 # The engine's figures are a second old at most.
 metric() { sleep 1.2 && awk -v name="$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
@@ -17,7 +17,7 @@ mkdir "$mnt/new" "$mnt/old"
 passes "200 names in a new directory cost hardly a read" test "$(reads_to_fill new)" -lt 100
 echo kept >"$mnt/old/kept"
 unmount_store
-mount_store nodes=3,noatime,history=0 || exit 1
+mount_store noatime,history=0 || exit 1
 mkdir "$mnt/another"
 is "$(cat "$mnt/old/kept" "$mnt/new/200")" $'kept\n200' "the next mount finds what is in those directories"
 passes "there two nodes confirm that a name is new" test "$(reads_to_fill old)" -ge 200
@@ -38,7 +38,7 @@ chmod 640 "$mnt/value"
 echo more >"$mnt/log"
 for i in 1 2 3; do echo "$i" >>"$mnt/log"; done
 kill_daemon
-mount_store nodes=3,noatime,history=0 || exit 1
+mount_store noatime,history=0 || exit 1
 passes "the value survives kill -9" cmp "$mnt/value" "$work/value"
 is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "and so do its mode, and appends"
 

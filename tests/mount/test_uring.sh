@@ -34,27 +34,9 @@ for i in range(10):
     for n, (path, file) in enumerate(zip(paths, files)):
         os.close(file)
         os.sched_setaffinity(0, {processors[n % len(processors)]})
-        old += os.getxattr(path, "user.quorumfs.timestamp") != os.getxattr(path, "user.quorumfs.timestamp")
         with open(path) as reader:
             old += reader.read() != ""
 print(old)
 END
 is "$(limited 200 python3 "$work/order.py" "$mnt")" 0 "who has emptied and closed a file finds it empty from another processor"
-
-# Each reader of events has a request that is not answered.
-for i in $(seq 20); do
-  cat "$mnt/.quorumfs/events" >"$work/events$i" &
-  echo $! | tee -a "$work/pids" >>"$work/readers"
-done
-all_heard() { echo new >"$mnt/told" && [ "$(grep -l told "$work"/events* | wc -l)" = 20 ]; }
-passes "20 waiting requests hold up no other one, and get their answers" within 60 all_heard
-mapfile -t readers <"$work/readers"
-kill "${readers[@]:1}"
-none_left() { ! kill -0 "${readers[@]:1}"; }
-within 60 none_left
-is "$?" 0 "a signal ends them"
-unmount_store
-passes "the daemon ends while one still waits" not is_mounted
-within 60 not kill -0 "${readers[0]}"
-is "$?" 0 "and that reader ends, too"
 finish

@@ -546,6 +546,45 @@ static void test_lost_is_an_error(void) {
   hand_free(hand);
 }
 
+static void test_patches_stay(void) {
+  /* A moment ends, and the sweep looks at a value whose chunk lies below a patch. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(hand, "key", value);
+  snapshot(hand, "before");
+  QfsRequest *request = patch_request("key", 10, "patch");
+  request->flags = QFS_WRITE_PATCH;
+  g_assert_true(ask(hand, request)->is_patched);
+  qfs_request_free(request);
+  memcpy(value + 10, "patch", 5);
+  patch(hand, "key", QFS_CHUNK_SIZE, "whole");
+  memcpy(value + QFS_CHUNK_SIZE, "whole", 5);
+  hand_settle(hand, ALL);
+  const guint rows = count_chunks(hand);
+  end_snapshot(hand, "before");
+  hand_run(hand, 60 * HAND_SECOND);
+  g_assert_cmpuint(count_chunks(hand), <, rows);
+  hand_assert_value(hand, "key", value);
+  hand_free(hand);
+}
+
+static void test_late_reader(void) {
+  /* The chunk of a version was replaced and discarded. Below it lies the one that a moment keeps. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  put(hand, "key", value);
+  snapshot(hand, "before");
+  QfsRequest *first = ask(hand, patch_request("key", 0, "1"));
+  patch(hand, "key", 0, "2");
+  hand_run(hand, 10 * HAND_SECOND);
+  QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
+  read->record = qfs_record_ref(first->record);
+  read->length = 1;
+  g_assert_cmpint(hand_wait(hand, read), ==, QFS_STALE);
+  qfs_request_free(first);
+  hand_free(hand);
+}
+
 void directed_past_add(void) {
   g_test_add_func("/past/as-the-table-in-memory", test_as_the_table);
   g_test_add_func("/past/reading-keeps-nothing", test_reading_keeps_nothing);
@@ -561,6 +600,8 @@ void directed_past_add(void) {
   g_test_add_func("/past/first-change-of-a-mount", test_first_change_of_a_mount);
   g_test_add_func("/past/thinning", test_thinning);
   g_test_add_func("/past/quiet-days", test_quiet_days);
+  g_test_add_func("/past/the-sweep-leaves-what-lies-below-a-patch", test_patches_stay);
+  g_test_add_func("/past/a-late-reader-gets-no-bytes-of-a-moment", test_late_reader);
   g_test_add_func("/past/giving-way", test_giving_way);
   g_test_add_func("/past/lost-is-an-error", test_lost_is_an_error);
 }

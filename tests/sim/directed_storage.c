@@ -296,7 +296,37 @@ static void test_bytes(void) {
   }
 }
 
+static void put_patch(Disk *disk, guint64 i) {
+  const QfsReplicaOps *ops = disk->replica->ops;
+  g_autoptr(GBytes) bytes = g_bytes_new_take(g_strnfill(5000, (char)i), 5000);
+  const QfsChunk patch = {{1, 1}, i, i, i, .is_patch = TRUE, .offset = 7, .data = bytes};
+  g_assert_true(ops->begin(disk->replica, NULL) && ops->chunk_put(disk->replica, &patch, NULL) &&
+                ops->commit(disk->replica, TRUE, NULL));
+}
+
+static void test_shared_block(void) {
+  /* Two patches share a block. A start knows the second one from the redo log, and removes it before
+   * the search has found the first one. Then the blocks that seem free are written again. */
+  g_autoptr(QfsChunk) first = NULL;
+  Disk disk;
+  disk_begin(&disk, 1);
+  put_patch(&disk, 1); /* to the tables, which were not synced before */
+  put_patch(&disk, 2);
+  disk_kill(&disk);
+  disk_open(&disk);
+  const QfsReplicaOps *ops = disk.replica->ops;
+  g_assert_true(ops->begin(disk.replica, NULL) &&
+                ops->chunk_remove(disk.replica, (QfsObjectId){1, 1}, 2, 2, NULL) &&
+                ops->commit(disk.replica, TRUE, NULL));
+  for (guint64 i = 3; i < 40; i++)
+    put_patch(&disk, i);
+  g_assert_true(ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 1, 1, &first, NULL, NULL));
+  g_assert_true(first != NULL && first->is_patch && first->offset == 7);
+  disk_end(&disk);
+}
+
 void directed_storage_add(void) {
+  g_test_add_func("/storage/a-shared-block-stays-during-the-search", test_shared_block);
   g_test_add_func("/storage/power-takes-no-bytes", test_bytes);
   g_test_add_func("/storage/lost-chunk-beside-a-good-copy", test_lost_chunk);
   g_test_add_func("/storage/after-a-failed-sync", test_failed_sync);
