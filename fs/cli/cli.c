@@ -341,7 +341,11 @@ int cli_write_control(const char *root, const char *name, const char *text) {
 
 JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error) {
   g_autofree char *text = cli_read_control(root, "status.json", error);
-  if (text == NULL || !json_parser_load_from_data(parser, text, -1, error))
+  return text != NULL ? cli_parse_status(text, parser, error) : NULL;
+}
+
+JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **error) {
+  if (!json_parser_load_from_data(parser, text, -1, error))
     return NULL;
   JsonNode *node = json_parser_get_root(parser);
   if (node != NULL && JSON_NODE_HOLDS_OBJECT(node))

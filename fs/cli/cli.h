@@ -137,6 +137,8 @@ char *cli_choose_mount(const char *command);
 int cli_write_control(const char *root, const char *name, const char *text);
 /* The object that status.json holds; `parser` owns it. NULL and *error: it can't be had. */
 JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error);
+JsonObject *cli_parse_status(const char *text, JsonParser *parser,
+                             GError **error);            /* the same, of its text */
 gint64 cli_number(JsonObject *status, const char *name); /* 0: it has none of this name */
 
 /* Work in the background that `now`, written to .quorumfs/COMMAND, asks for: cli_run.c. */

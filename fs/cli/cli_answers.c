@@ -73,6 +73,7 @@ static void tell(const char *command, const char *path) {
 CliAnswer cli_ask(const char *path) {
   const pid_t child = fork();
   if (child == 0) {
+    close_range(0, ~0u, 0); /* it may outlive the command, whose output somebody reads to its end */
     struct stat st;
     struct statfs fs; /* the kernel may answer the first by itself, never the second */
     _exit(stat(path, &st) == 0 && statfs(path, &fs) == 0 ? 0 : 1);

@@ -43,6 +43,7 @@ CliCode cli_code(int error) {
     return CLI_CODE_TIMEOUT;
   case ENOTCONN:
   case ECONNABORTED:
+  case ECANCELED: /* over io_uring */
     return CLI_CODE_NOT_MOUNTED;
   case EACCES:
   case EPERM:

@@ -41,12 +41,23 @@ static void reading_free(Reading *reading) {
   g_free(reading);
 }
 
+/* By a child: a thread that waits for a stopped daemon would keep this process from ending. If the
+ * child fails, a read of our own tells why. */
+static JsonObject *read_status(const char *root, JsonParser *parser, GError **error) {
+  g_autofree char *path = g_build_filename(root, ".quorumfs", "status.json", NULL), *text = NULL;
+  char *argv[] = {(char *)"/bin/cat", path, NULL};
+  int status = -1;
+  g_spawn_sync(NULL, argv, NULL, G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, &text, NULL, &status,
+               NULL);
+  return status == 0 ? cli_parse_status(text, parser, error) : cli_read_status(root, parser, error);
+}
+
 static gpointer read_again_and_again(gpointer data) {
   const Reader *reader = data;
   for (gint64 next_us = g_get_monotonic_time();;) {
     Reading *reading = g_new0(Reading, 1);
     reading->parser = json_parser_new();
-    reading->status = cli_read_status(reader->root, reading->parser, &reading->error);
+    reading->status = read_status(reader->root, reading->parser, &reading->error);
     const gint64 now_us = reading->at_us = g_get_monotonic_time();
     if (write(reader->fd, &reading, sizeof reading) != sizeof reading)
       return NULL;

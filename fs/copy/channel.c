@@ -25,6 +25,7 @@ static const char *explain(int code) {
     return "the file keeps changing";
   case ENOTCONN:
   case ECONNABORTED:
+  case ECANCELED: /* over io_uring */
     return "its daemon is gone";
   case EHOSTDOWN:
     return "too few of its nodes, or of etcd's members, are up";

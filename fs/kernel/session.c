@@ -421,7 +421,6 @@ static gboolean receive(Worker *worker) {
 
 static gboolean may_await_release(QfsFs *fs, const struct fuse_in_header *header) {
   switch (header->opcode) {
-  case FUSE_READ:
   case FUSE_WRITE: /* it publishes what others owe */
   case FUSE_LOOKUP:
   case FUSE_CREATE:
@@ -431,6 +430,7 @@ static gboolean may_await_release(QfsFs *fs, const struct fuse_in_header *header
     return !g_str_has_prefix(name, "security.") && qfs_handle_may_await_release(fs, header->nodeid);
   }
   case FUSE_OPEN:
+  case FUSE_READ:
   case FUSE_GETATTR:
   case FUSE_SETATTR:
     return qfs_handle_may_await_release(fs, header->nodeid);
@@ -456,11 +456,23 @@ static void serve_from_queue(gpointer request, gpointer data) {
   current_worker = NULL;
 }
 
+/* By another process: a thread that waits for its own daemon could not be killed. */
+static void prod(gpointer data) {
+  const QfsFs *fs = data;
+  char *argv[] = {(char *)"/usr/bin/stat", (char *)"-f", fs->mountpoint, NULL},
+       *no_variables = NULL;
+  g_autoptr(GError) error = NULL;
+  if (!g_spawn_async("/", argv, &no_variables,
+                     G_SPAWN_STDOUT_TO_DEV_NULL | G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, NULL,
+                     &error))
+    g_warning("a request may wait until the next one comes: %s", error->message);
+}
+
 /* What comes by /dev/fuse in any case. */
 static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
   const struct fuse_interrupt_in *interrupt = (const void *)(header + 1);
   if (header->opcode == FUSE_INIT)
-    qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, fs});
+    qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, prod, fs});
   else if (header->opcode == FUSE_INTERRUPT && qfs_transport_uring(fs) != NULL)
     qfs_uring_wait_until_served(qfs_transport_uring(fs), interrupt->unique);
 }

@@ -72,6 +72,7 @@ typedef struct {
 struct Queue {
   QfsUring *uring;
   guint index;
+  const Entry *first; /* constant: no request came before it */
   GMutex lock;
   GPtrArray *entries;       /* lock */
   guint in_state[N_STATES]; /* lock: of these */
@@ -121,6 +122,7 @@ typedef struct {
   struct io_uring ring;
   Entry *entry;
   guint owner;
+  gboolean may_miss_requests; /* U4: it has not committed yet */
 } Thread;
 
 static struct io_uring_sqe *next_sqe(Thread *thread) {
@@ -141,11 +143,13 @@ static void prepare_command(Thread *thread, guint32 operation) {
   io_uring_sqe_set_data(sqe, entry);
 }
 
-static void note_empty(Entry *entry, gint64 until_us) {
+static void note_empty(Thread *thread, gint64 until_us) {
+  Entry *entry = thread->entry;
   Queue *queue = entry->queue;
   g_mutex_lock(&queue->lock);
   entry->emptied_us = until_us;
-  queue->emptied_us = MAX(queue->emptied_us, until_us);
+  if (!thread->may_miss_requests)
+    queue->emptied_us = MAX(queue->emptied_us, until_us);
   g_mutex_unlock(&queue->lock);
   tell(queue->uring, &queue->uring->changed);
 }
@@ -190,7 +194,7 @@ static int receive(Thread *thread) {
     if (entered < 0 && entered != -EINTR)
       g_usleep(RESCUE_US); /* the kernel lacks memory */
     else if (entered >= 0 && is_asked)
-      note_empty(entry, began_us);
+      note_empty(thread, began_us);
     else if (spins)
       sched_yield();
   }
@@ -322,9 +326,14 @@ static gboolean arm_first(Thread *thread) {
     entry->unique = 0;
   }
   g_mutex_unlock(&entry->queue->lock);
-  if (takes)
-    prepare_command(thread, is_new ? COMMAND_REGISTER : COMMAND_COMMIT_AND_FETCH);
-  return takes;
+  if (!takes)
+    return FALSE;
+  QfsUring *uring = entry->queue->uring;
+  prepare_command(thread, is_new ? COMMAND_REGISTER : COMMAND_COMMIT_AND_FETCH);
+  thread->may_miss_requests = is_new && entry != entry->queue->first;
+  if (thread->may_miss_requests && io_uring_submit(&thread->ring) >= 0)
+    uring->hooks.prod(uring->hooks.data);
+  return TRUE;
 }
 
 static void serve_until_end(Thread *thread) {
@@ -336,6 +345,7 @@ static void serve_until_end(Thread *thread) {
     if (!await_answer(thread))
       return;
     prepare_command(thread, COMMAND_COMMIT_AND_FETCH);
+    thread->may_miss_requests = FALSE;
   }
   if (result == -ENOTCONN || result == -ECONNABORTED)
     g_atomic_int_set(&uring->is_stopped, 1);
@@ -428,6 +438,8 @@ static void add_entry(Queue *queue) {
   if (entry != NULL) {
     set_state_locked(entry, STARTING);
   } else if ((entry = entry_new(queue)) != NULL) {
+    if (queue->entries->len == 0)
+      queue->first = entry;
     g_ptr_array_add(queue->entries, entry);
     queue->in_state[STARTING]++;
   }

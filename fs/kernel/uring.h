@@ -10,6 +10,8 @@
  *  U2. A thread whose answer comes later waits for it. Its queue gets another thread, as does one
  *      whose threads have all been busy for a millisecond. Threads end only with the mount.
  *  U3. If the answer is there and the thread is held up, a new thread takes its entry over.
+ *  U4. A new entry gets no request that waits already: only a commit fetches those. So somebody
+ *      must send one more request on that processor (`prod`).
  * The queues have no common order. Who needs one asks for it: qfs_uring_has_read.
  *
  * Threading: any thread, but for new, start, stop, hang_up and free, which come in this order.
@@ -29,6 +31,8 @@ typedef struct {
   void (*announce)(gconstpointer request, gpointer data);
   /* Answers it by qfs_uring_answer, now or later. The bytes are gone with the answer. */
   void (*serve)(gpointer request, gpointer data);
+  /* U4. Has a request sent from the processor of the calling thread, and does not wait for it. */
+  void (*prod)(gpointer data);
   gpointer data;
 } QfsUringHooks;
 

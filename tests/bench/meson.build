@@ -16,3 +16,4 @@ endif
 executable('measure', measure_src, c_args: measure_args, include_directories: root_inc,
   dependencies: [cluster_dep, sqlite_dep, json_dep, hiredis_dep, curl_dep, etcd_libraries], link_with: etcd_lib)
 executable('minimal_fuse', 'minimal_fuse.c', dependencies: [fuse_dep, glib_dep])
+shared_module('lock_times', 'lock_times.c', name_prefix: '', dependencies: [glib_dep, cc.find_library('dl', required: false)])

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh - measures quorumfs and its peers side by side (bench.py), or with the first argument `scale` what quorumfs
 # costs as it grows (scale.py), with `etcd` what the etcd engine costs (shared.py), with `usual` what tar, git and
-# databases take (usual.py).
+# databases take (usual.py), with `clients` what many clients get (clients.py).
 # Installs what is missing, builds.
 set -eu
 
@@ -11,6 +11,7 @@ build=${QUORUMFS_BUILD_DIR:-$top/build}
 program=bench.py
 case ${1-} in
 scale) program=scale.py && shift ;;
+clients) program=clients.py && shift ;;
 usual) program=usual.py && shift ;;
 etcd) program=shared.py && shift ;;
 esac

@@ -38,5 +38,8 @@ chmod 755 "$work"
 output=$(bench usual.py --files 20 --rounds 1 --only copy --only commit --only updates --peer ext4)
 is $? 0 "usual work is measured: $(tail -n 1 <<<"$output")"
 is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 3 "with the requests and the steps of nodes that a change takes"
+output=$(bench clients.py --rounds 1 --seconds 0.02)
+is $? 0 "many clients are measured: $(tail -n 1 <<<"$output")"
+is "$(awk '/^put of 1,024 B, .dev.fuse, / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 "with the time under both locks"
 passes "nothing stays mounted" bash -c "! grep -q '$work/quorumfs-' /proc/mounts"
 finish

@@ -310,7 +310,8 @@ static void test_shared_block(void) {
   g_autoptr(QfsChunk) first = NULL;
   Disk disk;
   disk_begin(&disk, 1);
-  put_patch(&disk, 1); /* to the tables, which were not synced before */
+  put_patch(&disk, 1);
+  g_assert_true(disk.replica->ops->checkpoint(disk.replica, TRUE, NULL));
   put_patch(&disk, 2);
   disk_kill(&disk);
   disk_open(&disk);

@@ -569,6 +569,7 @@ static void is_bounded(Fixture *fixture, gconstpointer data) {
   g_autofree char *text = g_strnfill(7000, 'x'), *long_text = g_strnfill(80000, 'y');
   gsize most = 0;
   for (guint i = 2; i <= 400; i++) {
+    text[0] = (char)('a' + i % 2); /* else the log has it once */
     put_text(fixture->replica, "k", i, i, text);
     most = MAX(most, redo_size(fixture));
   }

@@ -1,0 +1,107 @@
+"""clients.py: what 1, 2, 4 and 16 clients get from one mount, where their time goes, and what more processors could give.
+
+Rates and processor times are of a plain daemon. A second one runs with lock_times.c, which tells how long its locks are held.
+The coordinator's lock is the busiest one of pthreads, the front end's the busiest one of GLib.
+"""
+import argparse
+import contextlib
+import os
+import resource
+import statistics
+import struct
+import tempfile
+import types
+
+import peers
+import report
+from measuring import measure
+
+CLIENTS = [1, 2, 4, 16]
+PROCESSORS = 16
+LOCK_SLOTS = 4096
+
+
+class Timed(peers.Quorumfs):
+    name = "timed"
+
+    def spawn(self, *command):
+        with open(self.path("locks"), "wb") as file:
+            file.truncate(16 * LOCK_SLOTS)
+        return super().spawn("env", "LD_PRELOAD=" + os.path.join(self.build, "tests/bench/lock_times.so"),
+                             "QFS_LOCK_TIMES=" + self.path("locks"), *command)
+
+    def held_ns(self):
+        with open(self.path("locks"), "rb") as file:
+            return dict(struct.iter_unpack("QQ", file.read()))
+
+
+def processor_seconds(peer):
+    """Of the daemon, and of the clients that have ended."""
+    with open(f"/proc/{peer.pid}/stat") as file:
+        fields = file.read().rpartition(")")[2].split()
+    clients = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), clients.ru_utime + clients.ru_stime
+
+
+def one_round(build, plain, timed, case):
+    """Operations a second; then microseconds of one in the daemon, in its client, and under the two locks."""
+    before = processor_seconds(plain)
+    result = measure(build, plain, case)
+    spent = [1e6 * (b - a) / result["ops"] for a, b in zip(before, processor_seconds(plain))]
+    before = timed.held_ns()
+    ops = measure(build, timed, case)["ops"]
+    held = {mutex: (ns - before.get(mutex, 0)) / 1e3 / ops for mutex, ns in timed.held_ns().items()}
+    return [result["per_second"], *spent, *(max(us for mutex, us in held.items() if mutex & 1 == kind) for kind in (0, 1))]
+
+
+def transport(peer):
+    with open(os.path.join(peer.mount, ".quorumfs/status")) as file:
+        return next(line.split(None, 1)[1].strip() for line in file if line.startswith("requests"))
+
+
+def run(given, stack):
+    work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-clients-", dir=given.dir))
+    ways = {}
+    for options in "", ",nouring":
+        pair = [kind(os.path.join(work, options or "default"), given.build, options) for kind in (peers.Quorumfs, Timed)]
+        for peer in pair:
+            stack.callback(peer.stop)
+            peer.start()
+        ways["io_uring" if transport(pair[0]).startswith("by io_uring") else "/dev/fuse"] = pair
+        if "io_uring" not in ways:
+            break
+    rows, bounds = [], []
+    for operation, size in ("get", 1024), ("put", 1024), ("put", 1000000):
+        for clients in CLIENTS:
+            case = types.SimpleNamespace(id=operation, operation=operation, size=size, clients=clients, keys=160 if size < 9999 else 16,
+                                         seconds=given.seconds, random=False)
+            rounds = {way: [] for way in ways}
+            for peer in sum(ways.values(), []) if operation == "get" else []:
+                measure(given.build, peer, case, "fill")
+            for way in list(ways) * given.rounds:
+                rounds[way].append(one_round(given.build, *ways[way], case))
+            for way in ways:
+                rate, daemon, client, *locks = map(statistics.median, zip(*rounds[way]))
+                title = f"{operation} of {size:,} B, {way}"
+                rows.append([f"{title}, {clients} clients", *map(report.number, (rate, daemon, client, *locks))])
+                if clients == CLIENTS[-1]:
+                    bounds.append([title, *map(report.number, (1e6 * PROCESSORS / (daemon + client), 1e6 / max(locks)))])
+    report.print_table(rows, ["", "a second", "daemon, µs", "client, µs", "coordinator's lock, µs", "front end's lock, µs"])
+    print(f"\nMeasured on {os.cpu_count()} processors. With {PROCESSORS}, no more could be done a second than the lesser of these:\n")
+    report.print_table(bounds, ["", "by processor time", "by the busiest lock"])
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="run.sh clients", description=__doc__.partition(": ")[2])
+    parser.add_argument("--rounds", type=int, choices=range(1, 100), metavar="N", default=3)
+    parser.add_argument("--seconds", type=float, default=0.5, help="of each measurement (0.5)")
+    parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
+    parser.add_argument("--build", required=True, help=argparse.SUPPRESS)
+    try:
+        with contextlib.ExitStack() as stack:
+            run(parser.parse_args(), stack)
+    except (peers.Unavailable, RuntimeError) as why:
+        raise SystemExit(str(why))
+
+
+main()
