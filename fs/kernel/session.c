@@ -424,6 +424,7 @@ static gboolean may_await_release(QfsFs *fs, const struct fuse_in_header *header
   case FUSE_WRITE: /* it publishes what others owe */
   case FUSE_LOOKUP:
   case FUSE_CREATE:
+  case FUSE_STATFS:
     return FALSE;
   case FUSE_GETXATTR: { /* the kernel asks for this between `>` and its write */
     const char *name = (const char *)(header + 1) + sizeof(struct fuse_getxattr_in);

@@ -23,6 +23,8 @@
 #define ACTIVE_US 10000
 /* An INTERRUPT waits so many times RESCUE_US for its request to be served. */
 #define INTERRUPT_LOOKS 100
+/* A prod that has not come after so long has not found the mount. */
+#define PROD_US G_USEC_PER_SEC
 #define HANG_UP_US G_USEC_PER_SEC
 /* Before the payload, for the headers. */
 #define HEAD_ROOM 4096
@@ -122,7 +124,7 @@ typedef struct {
   struct io_uring ring;
   Entry *entry;
   guint owner;
-  gboolean may_miss_requests; /* U4: it has not committed yet */
+  gint64 prodded_us; /* U4; 0: it has committed since, or that is long ago */
 } Thread;
 
 static struct io_uring_sqe *next_sqe(Thread *thread) {
@@ -148,10 +150,18 @@ static void note_empty(Thread *thread, gint64 until_us) {
   Queue *queue = entry->queue;
   g_mutex_lock(&queue->lock);
   entry->emptied_us = until_us;
-  if (!thread->may_miss_requests)
+  if (thread->prodded_us == 0)
     queue->emptied_us = MAX(queue->emptied_us, until_us);
   g_mutex_unlock(&queue->lock);
   tell(queue->uring, &queue->uring->changed);
+}
+
+/* From now on an empty entry tells that its queue is empty, too. */
+static void speak_for_queue(Thread *thread) {
+  thread->prodded_us = 0;
+  g_mutex_lock(&thread->entry->queue->lock);
+  thread->entry->emptied_us = 0;
+  g_mutex_unlock(&thread->entry->queue->lock);
 }
 
 static void watch_wake_fd(Thread *thread) {
@@ -182,6 +192,8 @@ static int receive(Thread *thread) {
   const gint64 spin_until_us = g_get_monotonic_time() + SPIN_US;
   for (int result;;) {
     const gint64 began_us = g_get_monotonic_time();
+    if (thread->prodded_us != 0 && began_us - thread->prodded_us > PROD_US)
+      speak_for_queue(thread);
     const gboolean ends = g_atomic_int_get(&uring->has_hung_up);
     const gboolean is_asked = wanted_us(uring) >= entry->emptied_us;
     const gboolean spins = began_us < spin_until_us;
@@ -330,9 +342,11 @@ static gboolean arm_first(Thread *thread) {
     return FALSE;
   QfsUring *uring = entry->queue->uring;
   prepare_command(thread, is_new ? COMMAND_REGISTER : COMMAND_COMMIT_AND_FETCH);
-  thread->may_miss_requests = is_new && entry != entry->queue->first;
-  if (thread->may_miss_requests && io_uring_submit(&thread->ring) >= 0)
+  if (is_new && entry != entry->queue->first) {
+    io_uring_submit(&thread->ring);
     uring->hooks.prod(uring->hooks.data);
+    thread->prodded_us = g_get_monotonic_time();
+  }
   return TRUE;
 }
 
@@ -345,7 +359,8 @@ static void serve_until_end(Thread *thread) {
     if (!await_answer(thread))
       return;
     prepare_command(thread, COMMAND_COMMIT_AND_FETCH);
-    thread->may_miss_requests = FALSE;
+    if (thread->prodded_us != 0)
+      speak_for_queue(thread);
   }
   if (result == -ENOTCONN || result == -ECONNABORTED)
     g_atomic_int_set(&uring->is_stopped, 1);
@@ -621,7 +636,8 @@ QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hook
   g_mutex_init(&uring->lock);
   g_cond_init(&uring->changed);
   g_cond_init(&uring->keeper_wake);
-  if (sched_getaffinity(0, sizeof uring->allowed, &uring->allowed) == 0)
+  if (sched_getaffinity(0, sizeof uring->allowed, &uring->allowed) == 0 &&
+      CPU_COUNT(&uring->allowed) == sysconf(_SC_NPROCESSORS_ONLN)) /* U4 */
     uring->n_queues = count_queues();
   uring->queues = g_new0(Queue, uring->n_queues);
   for (guint i = 0; i < uring->n_queues; i++) {
@@ -632,7 +648,7 @@ QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hook
   if (uring->n_queues > 0 && are_all_ready(uring))
     return uring;
   *out_why = uring->n_queues > 0 ? "this process may not use io_uring"
-                                 : "the number of processors is not known";
+                                 : "io_uring needs a thread on each processor";
   qfs_uring_hang_up(uring);
   qfs_uring_free(uring);
   return NULL;

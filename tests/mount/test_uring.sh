@@ -14,8 +14,8 @@ mount_store || exit 1
 if [ "$(cat /sys/module/fuse/parameters/enable_uring 2>/dev/null)" != Y ]; then
   is "$(way)" "by /dev/fuse: the kernel offers no io_uring" "status tells why there is no io_uring"
   skip "requests come by io_uring" "the kernel offers none"
-elif [[ $(way) == *"may not use io_uring" ]]; then
-  skip "requests come by io_uring" "this process may not use it"
+elif [[ $(way) == *"may not use io_uring" || $(way) == *"on each processor" ]]; then
+  skip "requests come by io_uring" "$(way)"
 else
   has "$(way)" "by io_uring, a queue for each of" "requests come by io_uring"
 fi

@@ -305,7 +305,7 @@ static void put_patch(Disk *disk, guint64 i) {
 }
 
 static void test_shared_block(void) {
-  /* Two patches share a block. A start knows the second one from the redo log, and removes it before
+  /* Patches share a block. A start knows the later ones from the redo log, and removes them before
    * the search has found the first one. Then the blocks that seem free are written again. */
   g_autoptr(QfsChunk) first = NULL;
   Disk disk;
@@ -313,13 +313,15 @@ static void test_shared_block(void) {
   put_patch(&disk, 1);
   g_assert_true(disk.replica->ops->checkpoint(disk.replica, TRUE, NULL));
   put_patch(&disk, 2);
+  put_patch(&disk, 3);
   disk_kill(&disk);
   disk_open(&disk);
   const QfsReplicaOps *ops = disk.replica->ops;
   g_assert_true(ops->begin(disk.replica, NULL) &&
                 ops->chunk_remove(disk.replica, (QfsObjectId){1, 1}, 2, 2, NULL) &&
+                ops->chunk_remove(disk.replica, (QfsObjectId){1, 1}, 3, 3, NULL) &&
                 ops->commit(disk.replica, TRUE, NULL));
-  for (guint64 i = 3; i < 40; i++)
+  for (guint64 i = 4; i < 40; i++)
     put_patch(&disk, i);
   g_assert_true(ops->chunk_get(disk.replica, (QfsObjectId){1, 1}, 1, 1, &first, NULL, NULL));
   g_assert_true(first != NULL && first->is_patch && first->offset == 7);
