@@ -3,6 +3,7 @@
 #include "fs/kernel/handle.h"
 #include "fs/kernel/pages.h"
 #include "fs/kernel/readers_and_truncation.h"
+#include "fs/kernel/transport.h"
 
 #include <linux/fuse.h>
 #include <signal.h>
@@ -60,8 +61,14 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns) {
   return name_end != NULL && name_end[1] == ' ' ? name_end[2] : 0;
 }
 
-gboolean qfs_thread_went_on(pid_t thread, guint64 *ran_ns) {
+static gboolean is_answer_on_its_way(QfsFs *fs, pid_t thread) {
+  return qfs_transport_uring(fs) != NULL && qfs_uring_holds_answer(qfs_transport_uring(fs), thread);
+}
+
+gboolean qfs_thread_went_on(QfsFs *fs, pid_t thread, guint64 *ran_ns) {
   guint64 now_ns;
+  if (is_answer_on_its_way(fs, thread))
+    return FALSE;
   if (qfs_thread_state(thread, &now_ns) != 'R')
     return TRUE;
   if (*ran_ns == 0)
@@ -473,7 +480,7 @@ gboolean qfs_calls_are_of(QfsFs *fs, pid_t thread) {
     found = ((const QfsCall *)l->data)->thread == thread &&
             g_atomic_int_get(&((QfsCall *)l->data)->answered) == 0;
   g_mutex_unlock(&fs->calls_lock);
-  return found;
+  return found || is_answer_on_its_way(fs, thread);
 }
 
 void qfs_calls_cut_off(QfsFs *fs) {

@@ -99,7 +99,7 @@ char qfs_thread_state(pid_t thread, guint64 *out_ran_ns);
 /* Has the thread gone on since it was answered, so that the kernel has done with the answer? To be
  * asked again and again, at first with *ran_ns 0: who only wants a processor has not. After
  * QFS_GOES_ON_MAX_US it is taken to have. */
-gboolean qfs_thread_went_on(pid_t thread, guint64 *ran_ns);
+gboolean qfs_thread_went_on(QfsFs *fs, pid_t thread, guint64 *ran_ns);
 #define QFS_GOES_ON_MAX_US (2 * G_USEC_PER_SEC)
 /* Are they of one process, or one and the same? */
 gboolean qfs_thread_is_beside(pid_t thread, pid_t other);

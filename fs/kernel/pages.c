@@ -106,19 +106,20 @@ void qfs_pages_forget_cuts(QfsInode *inode) {
   g_slist_free_full(g_steal_pointer(&inode->cuts), cut_free);
 }
 
-static gboolean is_over(Cut *cut, pid_t asking) {
-  return cut->call == NULL && (cut->by == asking || qfs_thread_went_on(cut->by, &cut->ran_ns) ||
+static gboolean is_over(QfsFs *fs, Cut *cut, pid_t asking) {
+  return cut->call == NULL && (cut->by == asking || qfs_thread_went_on(fs, cut->by, &cut->ran_ns) ||
                                g_get_monotonic_time() >= cut->answered_us + QFS_GOES_ON_MAX_US);
 }
 
-/* Forgets those that are over. What `thread` does now may have to wait for the result; NULL: for
+/* Forgets those that are over. What the call does may have to wait for the result; NULL: for
  * none. */
-static const Cut *look_at_cuts_locked(QfsInode *inode, pid_t thread) {
+static const Cut *look_at_cuts_locked(const QfsCall *call) {
+  QfsInode *inode = call->inode;
   const Cut *awaited = NULL;
   for (GSList *l = inode->cuts, *next; l != NULL; l = next) {
     Cut *cut = l->data;
     next = l->next;
-    if (is_over(cut, thread)) {
+    if (is_over(call->fs, cut, call->thread)) {
       cut_free(cut);
       inode->cuts = g_slist_delete_link(inode->cuts, l);
     } else if (inode->record != NULL && inode->record->timestamp != cut->version) {
@@ -130,7 +131,7 @@ static const Cut *look_at_cuts_locked(QfsInode *inode, pid_t thread) {
 
 void qfs_pages_cut_begins_locked(QfsCall *call, guint64 size) {
   QfsInode *inode = call->inode;
-  look_at_cuts_locked(inode, call->thread);
+  look_at_cuts_locked(call);
   call->cuts = inode->record != NULL && size < inode->record->attr.size;
   if (!call->cuts)
     return;
@@ -168,7 +169,7 @@ gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offse
 gboolean qfs_pages_fill_waits_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   const gboolean is_written = qfs_pages_are_being_written_locked(inode, call->offset, call->size);
-  const Cut *cut = is_written ? NULL : look_at_cuts_locked(inode, call->thread);
+  const Cut *cut = is_written ? NULL : look_at_cuts_locked(call);
   if (!is_written && cut == NULL)
     return FALSE;
   if (call->waited)

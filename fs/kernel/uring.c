@@ -62,10 +62,12 @@ typedef struct {
   Headers headers;
   struct iovec buffers[2]; /* `headers`, and the payload */
   int wake_fd;             /* makes its thread look at its ring */
+  gint answered_thread;    /* atomic: the caller, from its answer to the commit; else 0 */
   /* All below: the queue's lock. */
   State state;
   guint owner; /* counts its threads: U3 */
   guint64 unique;
+  pid_t caller;
   gint64 answered_us; /* 0: it is not answered, or committed */
   gint64 emptied_us;  /* it had no request that was sent until then */
   GCond answered;
@@ -78,6 +80,7 @@ struct Queue {
   GMutex lock;
   GPtrArray *entries;       /* lock */
   guint in_state[N_STATES]; /* lock: of these */
+  gint64 registered_us;     /* lock: its latest entry but for the first; 0: none */
   gint64 taken_us;          /* lock: when a request, or a new thread, last came */
   gint64 emptied_us;        /* lock: no request waited in it that was sent until then */
 };
@@ -124,7 +127,7 @@ typedef struct {
   struct io_uring ring;
   Entry *entry;
   guint owner;
-  gint64 prodded_us; /* U4; 0: it has committed since, or that is long ago */
+  gint64 committed_us; /* the last time; 0: never */
 } Thread;
 
 static struct io_uring_sqe *next_sqe(Thread *thread) {
@@ -145,23 +148,33 @@ static void prepare_command(Thread *thread, guint32 operation) {
   io_uring_sqe_set_data(sqe, entry);
 }
 
-static void note_empty(Thread *thread, gint64 until_us) {
-  Entry *entry = thread->entry;
-  Queue *queue = entry->queue;
+/* Does its empty entry show that the queue is empty? U4: after a new entry only a commit does. */
+static gboolean speaks_for_queue_locked(const Thread *thread, gint64 now_us) {
+  const Queue *queue = thread->entry->queue;
+  return thread->committed_us > queue->registered_us || queue->emptied_us >= queue->registered_us ||
+         now_us - queue->registered_us > PROD_US;
+}
+
+/* Is it to look whether it is empty? */
+static gboolean is_asked(const Thread *thread, gint64 now_us) {
+  Queue *queue = thread->entry->queue;
   g_mutex_lock(&queue->lock);
-  entry->emptied_us = until_us;
-  if (thread->prodded_us == 0)
+  const gint64 asked_us = wanted_us(queue->uring);
+  const gboolean is = asked_us >= thread->entry->emptied_us ||
+                      (MAX(asked_us, queue->registered_us) >= queue->emptied_us &&
+                       speaks_for_queue_locked(thread, now_us));
+  g_mutex_unlock(&queue->lock);
+  return is;
+}
+
+static void note_empty(const Thread *thread, gint64 until_us) {
+  Queue *queue = thread->entry->queue;
+  g_mutex_lock(&queue->lock);
+  thread->entry->emptied_us = until_us;
+  if (speaks_for_queue_locked(thread, until_us))
     queue->emptied_us = MAX(queue->emptied_us, until_us);
   g_mutex_unlock(&queue->lock);
   tell(queue->uring, &queue->uring->changed);
-}
-
-/* From now on an empty entry tells that its queue is empty, too. */
-static void speak_for_queue(Thread *thread) {
-  thread->prodded_us = 0;
-  g_mutex_lock(&thread->entry->queue->lock);
-  thread->entry->emptied_us = 0;
-  g_mutex_unlock(&thread->entry->queue->lock);
 }
 
 static void watch_wake_fd(Thread *thread) {
@@ -192,20 +205,20 @@ static int receive(Thread *thread) {
   const gint64 spin_until_us = g_get_monotonic_time() + SPIN_US;
   for (int result;;) {
     const gint64 began_us = g_get_monotonic_time();
-    if (thread->prodded_us != 0 && began_us - thread->prodded_us > PROD_US)
-      speak_for_queue(thread);
     const gboolean ends = g_atomic_int_get(&uring->has_hung_up);
-    const gboolean is_asked = wanted_us(uring) >= entry->emptied_us;
-    const gboolean spins = began_us < spin_until_us;
-    const int entered = ends || is_asked || spins ? io_uring_submit_and_get_events(&thread->ring)
-                                                  : io_uring_submit_and_wait(&thread->ring, 1);
+    const gboolean looks = is_asked(thread, began_us);
+    const gboolean spins = began_us < spin_until_us || io_uring_sq_ready(&thread->ring) > 0;
+    const int entered = ends || looks || spins ? io_uring_submit_and_get_events(&thread->ring)
+                                               : io_uring_submit_and_wait(&thread->ring, 1);
+    if (entered >= 0)
+      g_atomic_int_set(&entry->answered_thread, 0);
     if ((result = reap(thread)) != -EAGAIN)
       return result;
     if (ends)
       return -ENOTCONN;
     if (entered < 0 && entered != -EINTR)
       g_usleep(RESCUE_US); /* the kernel lacks memory */
-    else if (entered >= 0 && is_asked)
+    else if (entered >= 0 && looks)
       note_empty(thread, began_us);
     else if (spins)
       sched_yield();
@@ -238,6 +251,7 @@ static void put_answer_locked(Entry *entry, const struct iovec *parts, int n) {
       memmove((char *)entry->buffers[1].iov_base + headers->payload_len, parts[i].iov_base,
               parts[i].iov_len);
   entry->answered_us = g_get_monotonic_time();
+  g_atomic_int_set(&entry->answered_thread, entry->caller);
   if (entry->state == WAITING)
     g_cond_signal(&entry->answered);
 }
@@ -258,6 +272,7 @@ static void serve(Entry *entry) {
   g_mutex_lock(&queue->lock);
   set_state_locked(entry, SERVING);
   entry->unique = request->unique;
+  entry->caller = (pid_t)request->pid;
   queue->taken_us = g_get_monotonic_time();
   const gboolean is_awaited = wanted_us(uring) >= entry->emptied_us;
   g_mutex_unlock(&queue->lock);
@@ -344,8 +359,10 @@ static gboolean arm_first(Thread *thread) {
   prepare_command(thread, is_new ? COMMAND_REGISTER : COMMAND_COMMIT_AND_FETCH);
   if (is_new && entry != entry->queue->first) {
     io_uring_submit(&thread->ring);
+    g_mutex_lock(&entry->queue->lock);
+    entry->queue->registered_us = g_get_monotonic_time();
+    g_mutex_unlock(&entry->queue->lock);
     uring->hooks.prod(uring->hooks.data);
-    thread->prodded_us = g_get_monotonic_time();
   }
   return TRUE;
 }
@@ -359,8 +376,7 @@ static void serve_until_end(Thread *thread) {
     if (!await_answer(thread))
       return;
     prepare_command(thread, COMMAND_COMMIT_AND_FETCH);
-    if (thread->prodded_us != 0)
-      speak_for_queue(thread);
+    thread->committed_us = g_get_monotonic_time();
   }
   if (result == -ENOTCONN || result == -ECONNABORTED)
     g_atomic_int_set(&uring->is_stopped, 1);
@@ -555,6 +571,18 @@ gboolean qfs_uring_answer(QfsUring *uring, const struct iovec *parts, int n) {
   return TRUE;
 }
 
+gboolean qfs_uring_holds_answer(QfsUring *uring, pid_t thread) {
+  gboolean holds = FALSE;
+  for (guint i = 0; thread != 0 && !holds && i < uring->n_queues; i++) {
+    Queue *queue = &uring->queues[i];
+    g_mutex_lock(&queue->lock);
+    for (guint k = 0; k < queue->entries->len; k++)
+      holds |= g_atomic_int_get(&((Entry *)queue->entries->pdata[k])->answered_thread) == thread;
+    g_mutex_unlock(&queue->lock);
+  }
+  return holds;
+}
+
 /* ---- order ---- */
 
 /* An armed entry without a request shows that none waits in its queue. */
@@ -563,7 +591,7 @@ static gboolean was_read(Queue *queue, gint64 until_us) {
   gboolean is_read = queue->emptied_us > until_us;
   for (guint i = 0; i < queue->entries->len; i++) {
     const Entry *entry = queue->entries->pdata[i];
-    if (entry->state == ARMED && entry->emptied_us <= until_us) {
+    if (entry->state == ARMED && MIN(entry->emptied_us, queue->emptied_us) <= until_us) {
       is_read = FALSE;
       eventfd_write(entry->wake_fd, 1);
     }

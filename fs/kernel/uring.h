@@ -48,6 +48,8 @@ guint qfs_uring_queues(QfsUring *uring);
 
 /* Takes what would be written to /dev/fuse. FALSE: it answers no request of these queues. */
 gboolean qfs_uring_answer(QfsUring *uring, const struct iovec *parts, int n);
+/* Is an answer to this thread not committed yet? Then it sleeps, and has not heard of it. */
+gboolean qfs_uring_holds_answer(QfsUring *uring, pid_t thread);
 
 /* Was every request announced that was sent until then, a monotonic time that is past? If not, the
  * threads are asked to look. Does not wait. */

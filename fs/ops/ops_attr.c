@@ -450,12 +450,13 @@ static gboolean comes_after_truncation_locked(const QfsCall *call) {
   return (call->mask & QFS_ATTR_SIZE) != 0;
 }
 
-/* tar gives each file the owner that it has. Such a chown changes the ctime alone, and not even that
+/* tar gives each file that it writes the owner that it has. Such a chown changes the ctime alone, and not even that
  * within one tick of the last change: other filesystems' clocks tick, too. */
 static gboolean changes_nothing_locked(const QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_shared ||
-      inode->known == QFS_KNOWN_NOTHING || inode->record == NULL || inode->mutations > 0)
+      inode->known == QFS_KNOWN_NOTHING || inode->record == NULL || inode->mutations > 0 ||
+      !qfs_inode_has_direct_writer_locked(inode))
     return FALSE;
   const QfsAttr *attr = &inode->record->attr;
   return attr->uid == call->attr.uid && attr->gid == call->attr.gid &&

@@ -7,9 +7,9 @@ request_timeout_ms=30000
 store_options=store=$store,history=0,noatime
 mount_store || exit 1
 
-chunks() { # in all replicas together
+chunks() { # in all replicas together; patches that a kill has left are needed, and stay
   local n=0 i
-  for i in 1 2 3 4 5; do n=$((n + $(sql "$i" "select count(*) from chunk"))); done
+  for i in 1 2 3 4 5; do n=$((n + $(sql "$i" "select count(*) from chunk where patch_offset is null"))); done
   echo "$n"
 }
 chunks_are() { [ "$(chunks)" -eq "$1" ]; }

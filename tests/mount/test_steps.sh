@@ -44,7 +44,7 @@ is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "and so do
 
 cat >"$work/chown.py" <<'END'
 import os, sys, time
-file = os.open(sys.argv[1], os.O_RDONLY)
+file = os.open(sys.argv[1], os.O_WRONLY)
 def is_stored(pause, uid):
     os.fchmod(file, 0o644)
     before = os.fstat(file).st_ctime_ns
@@ -55,7 +55,7 @@ print(all(is_stored(0, os.getuid()) for _ in range(2000)), is_stored(0.01, os.ge
       os.getuid() != 0 or all(is_stored(0, 1 + i) and os.fstat(file).st_uid == 1 + i for i in range(50)))
 END
 read -r at_once later other < <(python3 "$work/chown.py" "$mnt/value")
-is "$at_once" False "a chown to the same owner right after a change stores nothing"
+is "$at_once" False "a writer's chown to the same owner right after a change stores nothing"
 is "$later" True "a later one sets the ctime"
 is "$other" True "and one to another owner always does"
 finish
