@@ -236,7 +236,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->is_shared = qfs_engine_is_shared(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
-  fs->wants_uring = !config->nouring && !fs->is_shared;
+  fs->wants_uring = config->uring;
   fs->uid = config->uid;
   fs->gid = config->gid;
   fs->ready = config->ready;

@@ -33,8 +33,7 @@ typedef struct {
   gboolean read_only; /* mounted "ro" */
   /* times of last reading are not kept: at all, of directories (atime.h) */
   gboolean noatime, nodiratime;
-  gboolean
-      nouring;    /* /dev/fuse, although the kernel offers io_uring; a shared store always has it */
+  gboolean uring; /* FUSE over io_uring, where the kernel offers it; not for a shared store */
   gboolean debug; /* libfuse prints every request */
   guint threads;  /* session threads; 0: 3 */
   /* where the metrics are served, too, for `status` to tell; NULL: nowhere */

@@ -7,7 +7,7 @@ configure_file(output: 'version.h', configuration: version_conf)
 fuse_args = fuse_dep.version().version_compare('< 3.16.1') ? ['-DQFS_FUSE_EXPIRE_HAS_FLAGS'] : []
 options_src = files('mount/options.c', 'mount/options_etcd.c', 'mount/option_values.c')
 fs_lib = static_library('fs',
-  'fs.c', 'kernel/engine_requests.c', 'kernel/dir_times.c', 'mount/mountpoint.c', 'mount/own_mount.c', 'kernel/session.c', 'util/timer.c', 'kernel/notify.c', 'kernel/paths.c', 'kernel/call.c', 'kernel/inode.c', 'kernel/handle.c', 'kernel/readers_and_truncation.c', 'kernel/pages.c', 'kernel/former.c', 'kernel/transport.c', 'kernel/uring.c',
+  'fs.c', 'kernel/engine_requests.c', 'kernel/dir_times.c', 'mount/mountpoint.c', 'mount/own_mount.c', 'kernel/session.c', 'util/timer.c', 'kernel/notify.c', 'kernel/paths.c', 'kernel/call.c', 'kernel/inode.c', 'kernel/handle.c', 'kernel/readers_and_truncation.c', 'kernel/pages.c', 'kernel/former.c', 'kernel/transport.c', 'kernel/uring.c', 'kernel/request_order.c',
   'ops/ops_attr.c', 'ops/ops_open.c', 'ops/ops_file.c', 'ops/ops_name.c', 'ops/ops_link.c', 'kernel/names.c', 'kernel/name_count.c', 'ops/ops_dir.c', 'ops/ops_control.c', 'ops/ops_rpc.c', 'ops/ops_keys.c', 'ops/ops_xattr.c',
   'kernel/atime.c', 'kernel/patches.c', 'kernel/name_limit.c',
   'kernel/coherence.c', 'kernel/walks.c', 'kernel/moves.c', 'kernel/following.c', 'kernel/foreign.c', 'ops/ops_lock.c', 'ops/ops_flush.c',

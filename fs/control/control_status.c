@@ -258,9 +258,8 @@ static void append_transport(GString *out, const QfsControl *control) {
   if (queues > 0)
     g_string_append_printf(out, "requests   by io_uring, a queue for each of %u processors\n",
                            queues);
-  else
-    g_string_append_printf(out, "requests   by /dev/fuse%s%s\n", why != NULL ? ": " : "",
-                           why != NULL ? why : "");
+  else if (why != NULL)
+    g_string_append_printf(out, "requests   by /dev/fuse: %s\n", why);
 }
 
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,

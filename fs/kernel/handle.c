@@ -58,21 +58,6 @@ void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
   g_mutex_unlock(&fs->lock);
 }
 
-/* A control file may be about any file. */
-gboolean qfs_handle_may_await_release(QfsFs *fs, fuse_ino_t ino) {
-  if (ino == 0)
-    return g_atomic_int_get(&fs->debts) > 0;
-  g_mutex_lock(&fs->lock);
-  const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
-  gboolean may = (inode == NULL || inode->control) && g_atomic_int_get(&fs->debts) > 0;
-  for (const GList *l = inode != NULL ? inode->handles.head : NULL; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data; /* the value of a `>` is whole when it is closed */
-    may |= !handle->closed && (handle->owes || (handle->truncates && !handle->kept));
-  }
-  g_mutex_unlock(&fs->lock);
-  return may;
-}
-
 void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes) {
   if (owes != handle->owes)
     g_atomic_int_add(&fs->debts, owes ? 1 : -1);

@@ -104,9 +104,6 @@ void qfs_handle_announce_write(QfsFs *fs, guint64 fh);
 /* So was a question of `thread` about the file `ino`, which it may have open. */
 void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread);
 
-/* May a request about `ino` depend on a RELEASE that came before it? 0: about any file. */
-gboolean qfs_handle_may_await_release(QfsFs *fs, fuse_ino_t ino);
-
 void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes);
 gboolean qfs_inode_owes_locked(const QfsInode *inode);
 /* No handle owes anything any more. */

@@ -22,8 +22,8 @@
  * that is not submitted yet; and the end does not wait for it.
  *
  * Over io_uring (uring.h) this loop gets only FORGET and INTERRUPT. The threads of the queues serve the
- * rest, and always do the nodes' work. There a request that may depend on a RELEASE first waits until
- * all queues are read.
+ * rest, and always do the nodes' work. There a request waits for earlier ones
+ * only where it needs to (request_order.h).
  *
  * Stopping: an eventfd wakes the listener, whatever files are open. Notifications under way may
  * wait for pages whose READ only this loop answers, so it serves until they are through, at most
@@ -33,6 +33,7 @@
  */
 #include "fs/kernel/handle.h"
 #include "fs/kernel/notify.h"
+#include "fs/kernel/request_order.h"
 #include "fs/kernel/transport.h"
 #include "fs/kernel/walks.h"
 
@@ -419,27 +420,6 @@ static gboolean receive(Worker *worker) {
 
 /* --- over io_uring --- */
 
-static gboolean may_await_release(QfsFs *fs, const struct fuse_in_header *header) {
-  switch (header->opcode) {
-  case FUSE_WRITE: /* it publishes what others owe */
-  case FUSE_LOOKUP:
-  case FUSE_CREATE:
-  case FUSE_STATFS:
-    return FALSE;
-  case FUSE_GETXATTR: { /* the kernel asks for this between `>` and its write */
-    const char *name = (const char *)(header + 1) + sizeof(struct fuse_getxattr_in);
-    return !g_str_has_prefix(name, "security.") && qfs_handle_may_await_release(fs, header->nodeid);
-  }
-  case FUSE_OPEN:
-  case FUSE_READ:
-  case FUSE_GETATTR:
-  case FUSE_SETATTR:
-    return qfs_handle_may_await_release(fs, header->nodeid);
-  default:
-    return !is_by_the_way(header) && qfs_handle_may_await_release(fs, 0);
-  }
-}
-
 static void serve_from_queue(gpointer request, gpointer data) {
   QfsFs *fs = data;
   const struct fuse_in_header *header = request;
@@ -450,8 +430,8 @@ static void serve_from_queue(gpointer request, gpointer data) {
                    .is_of_queue = TRUE,
                    .may_run_inline = TRUE,
                    .now = g_get_monotonic_time()};
-  if (may_await_release(fs, header))
-    qfs_uring_wait_until_read(qfs_transport_uring(fs), worker.now);
+  if (qfs_request_needs_order(fs, header))
+    qfs_uring_wait_for_earlier(qfs_transport_uring(fs), header->unique);
   current_worker = &worker;
   fuse_session_process_buf(fs->se, &worker.buf);
   current_worker = NULL;
@@ -475,7 +455,7 @@ static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
   if (header->opcode == FUSE_INIT)
     qfs_transport_choose(fs, header, &(QfsUringHooks){announce, serve_from_queue, prod, fs});
   else if (header->opcode == FUSE_INTERRUPT && qfs_transport_uring(fs) != NULL)
-    qfs_uring_wait_until_served(qfs_transport_uring(fs), interrupt->unique);
+    qfs_uring_wait_for_earlier(qfs_transport_uring(fs), interrupt->unique + 1);
 }
 
 /* --- serving --- */

@@ -21,8 +21,7 @@
 #define TAKE_OVER_US 20000
 /* The keeper looks each RESCUE_US for so long after a request. */
 #define ACTIVE_US 10000
-/* An INTERRUPT waits so many times RESCUE_US for its request to be served. */
-#define INTERRUPT_LOOKS 100
+#define EARLIER_US 100000
 /* A prod that has not come after so long has not found the mount. */
 #define PROD_US G_USEC_PER_SEC
 #define HANG_UP_US G_USEC_PER_SEC
@@ -611,24 +610,31 @@ gboolean qfs_uring_has_read(QfsUring *uring, gint64 until_us) {
   return is_read || g_atomic_int_get(&uring->is_stopped) || g_atomic_int_get(&uring->is_refused);
 }
 
-void qfs_uring_wait_until_read(QfsUring *uring, gint64 until_us) {
-  g_mutex_lock(&uring->lock);
-  while (!qfs_uring_has_read(uring, until_us))
-    g_cond_wait_until(&uring->changed, &uring->lock, g_get_monotonic_time() + RESCUE_US);
-  g_mutex_unlock(&uring->lock);
+static gboolean serves_earlier(Queue *queue, guint64 unique) {
+  gboolean serves = FALSE;
+  g_mutex_lock(&queue->lock);
+  for (guint i = 0; queue->in_state[SERVING] > 0 && i < queue->entries->len; i++) {
+    const Entry *entry = queue->entries->pdata[i];
+    serves |= entry->state == SERVING && entry->answered_us == 0 && entry->unique < unique;
+  }
+  g_mutex_unlock(&queue->lock);
+  return serves;
 }
 
-void qfs_uring_wait_until_served(QfsUring *uring, guint64 unique) {
-  qfs_uring_wait_until_read(uring, g_get_monotonic_time());
-  for (guint i = 0; i < INTERRUPT_LOOKS; i++, g_usleep(RESCUE_US)) {
-    Entry *entry = find_and_lock(uring, unique);
-    if (entry == NULL)
-      return;
-    const State state = entry->state;
-    g_mutex_unlock(&entry->queue->lock);
-    if (state != SERVING)
-      return;
-  }
+void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique) {
+  const gint64 came_us = g_get_monotonic_time();
+  g_mutex_lock(&uring->lock);
+  while (!qfs_uring_has_read(uring, came_us))
+    g_cond_wait_until(&uring->changed, &uring->lock, g_get_monotonic_time() + RESCUE_US);
+  g_mutex_unlock(&uring->lock);
+  const gint64 read_us = g_get_monotonic_time();
+  for (guint i = 0; i < uring->n_queues; i++)
+    for (gint64 waited_us; serves_earlier(&uring->queues[i], unique) &&
+                           (waited_us = g_get_monotonic_time() - read_us) < EARLIER_US;)
+      if (waited_us < SPIN_US)
+        sched_yield();
+      else
+        g_usleep(SPIN_US);
 }
 
 /* ---- life ---- */

@@ -12,7 +12,7 @@
  *  U3. If the answer is there and the thread is held up, a new thread takes its entry over.
  *  U4. A new entry gets no request that waits already: only a commit fetches those. So somebody
  *      must send one more request on that processor (`prod`).
- * The queues have no common order. Who needs one asks for it: qfs_uring_has_read.
+ * The queues have no common order. Who needs one asks for it: qfs_uring_wait_for_earlier.
  *
  * Threading: any thread, but for new, start, stop, hang_up and free, which come in this order.
  */
@@ -54,10 +54,9 @@ gboolean qfs_uring_holds_answer(QfsUring *uring, pid_t thread);
 /* Was every request announced that was sent until then, a monotonic time that is past? If not, the
  * threads are asked to look. Does not wait. */
 gboolean qfs_uring_has_read(QfsUring *uring, gint64 until_us);
-/* Waits for that, or for the stop. */
-void qfs_uring_wait_until_read(QfsUring *uring, gint64 until_us);
-/* Waits until `serve` has returned for this request, 0.1 s at most: its INTERRUPT may come first. */
-void qfs_uring_wait_until_served(QfsUring *uring, guint64 unique);
+/* Waits until each request with a lesser number was announced, and served or answered. For the
+ * latter it waits 0.1 s at most: a disk may hold one up. */
+void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique);
 
 /* New requests get ENOTCONN from now on. Waits `patience_us` at most for those in `serve`. */
 void qfs_uring_stop(QfsUring *uring, gint64 patience_us);

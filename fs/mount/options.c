@@ -106,8 +106,7 @@ static guint node_of_name(const char *name) {
 }
 
 static gboolean is_flag(const char *name) {
-  static const char *const flags[] = {"sync",     "async",  "ephemeral",
-                                      "existing", "faults", "nouring"};
+  static const char *const flags[] = {"sync", "async", "ephemeral", "existing", "faults", "uring"};
   return in_table(name, flags, G_N_ELEMENTS(flags)) ||
          in_table(name, fuse_names, G_N_ELEMENTS(fuse_names)) ||
          in_table(name, ignored_names, G_N_ELEMENTS(ignored_names));
@@ -168,8 +167,8 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
     options->ephemeral = TRUE;
   else if (strcmp(name, "existing") == 0)
     options->engine.existing = TRUE;
-  else if (strcmp(name, "nouring") == 0)
-    options->nouring = TRUE;
+  else if (strcmp(name, "uring") == 0)
+    options->uring = TRUE;
   else if (strcmp(name, "faults") == 0)
     options->engine.faults = TRUE;
   else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
@@ -192,7 +191,7 @@ static gboolean is_known_otherwise(const char *item) {
 
 static gboolean is_of_embedded(const char *name) {
   static const char *const names[] = {"store",     "nodes",  "replicas", "scrub_period", "size",
-                                      "ephemeral", "faults", "history",  "history_step", "nouring"};
+                                      "ephemeral", "faults", "history",  "history_step", "uring"};
   return in_table(name, names, G_N_ELEMENTS(names)) || node_of_name(name) != 0;
 }
 

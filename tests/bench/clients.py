@@ -5,6 +5,7 @@ The coordinator's lock is the busiest one of pthreads, the front end's the busie
 """
 import argparse
 import contextlib
+import json
 import os
 import resource
 import statistics
@@ -54,22 +55,21 @@ def one_round(build, plain, timed, case):
     return [result["per_second"], *spent, *(max(us for mutex, us in held.items() if mutex & 1 == kind) for kind in (0, 1))]
 
 
-def transport(peer):
-    with open(os.path.join(peer.mount, ".quorumfs/status")) as file:
-        return next(line.split(None, 1)[1].strip() for line in file if line.startswith("requests"))
+def uses_uring(peer):
+    with open(os.path.join(peer.mount, ".quorumfs/status.json")) as file:
+        return json.load(file)["transport"] == "io_uring"
 
 
 def run(given, stack):
     work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-clients-", dir=given.dir))
     ways = {}
-    for options in "", ",nouring":
+    for way, options in ("/dev/fuse", ""), ("io_uring", ",uring"):
         pair = [kind(os.path.join(work, options or "default"), given.build, options) for kind in (peers.Quorumfs, Timed)]
         for peer in pair:
             stack.callback(peer.stop)
             peer.start()
-        ways["io_uring" if transport(pair[0]).startswith("by io_uring") else "/dev/fuse"] = pair
-        if "io_uring" not in ways:
-            break
+        if not options or uses_uring(pair[0]):
+            ways[way] = pair
     rows, bounds = [], []
     for operation, size in ("get", 1024), ("put", 1024), ("put", 1000000):
         for clients in CLIENTS:

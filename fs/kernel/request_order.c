@@ -1,0 +1,73 @@
+/* request_order.c - see request_order.h. */
+#include "fs/kernel/request_order.h"
+#include "fs/kernel/handle.h"
+
+#include <linux/fuse.h>
+#include <string.h>
+
+static gboolean has_debts(QfsFs *fs) {
+  return g_atomic_int_get(&fs->debts) > 0;
+}
+
+/* A control file may be about any file. */
+static gboolean is_written(QfsFs *fs, guint64 ino) {
+  g_mutex_lock(&fs->lock);
+  const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
+  gboolean is = (inode == NULL || inode->control) && has_debts(fs);
+  for (const GList *l = inode != NULL ? inode->handles.head : NULL; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    is |= handle->kind == QFS_HANDLE_WRITER || handle->kind == QFS_HANDLE_BOTH;
+  }
+  g_mutex_unlock(&fs->lock);
+  return is;
+}
+
+static gboolean is_open(QfsFs *fs, guint64 dir, const char *name) {
+  g_autofree char *key = NULL;
+  g_mutex_lock(&fs->lock);
+  const QfsInode *parent = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)dir);
+  const QfsInode *inode = parent != NULL && qfs_inode_child_key_locked(parent, name, &key) == 0
+                              ? qfs_inode_by_key_locked(fs, key)
+                              : NULL;
+  const gboolean is = inode != NULL && inode->handles.length > 0;
+  g_mutex_unlock(&fs->lock);
+  return is;
+}
+
+/* The two names come behind `own` bytes, which begin alike for RENAME and RENAME2. */
+static gboolean is_target_open(QfsFs *fs, const struct fuse_rename_in *rename, gsize own) {
+  const char *from = (const char *)rename + own;
+  return is_open(fs, rename->newdir, from + strlen(from) + 1);
+}
+
+gboolean qfs_request_needs_order(QfsFs *fs, gconstpointer request) {
+  const struct fuse_in_header *header = request;
+  gconstpointer body = header + 1;
+  const struct fuse_setattr_in *setattr = body;
+  switch (header->opcode) {
+  case FUSE_RELEASE:
+  case FUSE_RELEASEDIR:
+  case FUSE_LOOKUP:
+  case FUSE_CREATE:
+  case FUSE_STATFS:
+  case FUSE_WRITE: /* it publishes what others owe */
+    return FALSE;
+  case FUSE_OPEN:
+  case FUSE_GETATTR:
+  case FUSE_READ:
+    return is_written(fs, header->nodeid);
+  case FUSE_SETATTR:
+    return setattr->valid & FATTR_SIZE ? is_written(fs, header->nodeid) : has_debts(fs);
+  case FUSE_GETXATTR: /* the kernel asks for capabilities before a write */
+    return !g_str_has_prefix((const char *)body + sizeof(struct fuse_getxattr_in), "security.") &&
+           has_debts(fs);
+  case FUSE_UNLINK:
+    return has_debts(fs) || is_open(fs, header->nodeid, body);
+  case FUSE_RENAME:
+    return has_debts(fs) || is_target_open(fs, body, sizeof(struct fuse_rename_in));
+  case FUSE_RENAME2:
+    return has_debts(fs) || is_target_open(fs, body, sizeof(struct fuse_rename2_in));
+  default:
+    return has_debts(fs);
+  }
+}
