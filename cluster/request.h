@@ -292,6 +292,8 @@ struct QfsRequest {
   QfsRecord *replaced;
   gboolean superseded;
   gboolean is_patched; /* QFS_WRITE_PATCH */
+  guint64
+      data_digest; /* the engine's: qfs_digest of `data`, if it has worked that out ahead; or 0 */
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;

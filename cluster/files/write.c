@@ -181,7 +181,9 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
       len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
   txn->offset = offset_of(request, base);
   lay_out(txn, record, base, qfs_plan_write(base, replace, txn->offset, data));
-  const guint64 digest = qfs_digest(g_bytes_get_data(data, NULL), len);
+  const guint64 digest = request->data_digest != 0 && !keeps_size(request)
+                             ? request->data_digest
+                             : qfs_digest(g_bytes_get_data(data, NULL), len);
   const guint64 chain[] = {replace ? 0 : base->digest, txn->offset, digest};
   record->digest = replace && txn->offset == 0 ? digest : qfs_digest(chain, sizeof chain);
 }

@@ -64,7 +64,7 @@ def run(given, stack):
     work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-clients-", dir=given.dir))
     ways = {}
     for way, options in ("/dev/fuse", ""), ("io_uring", ",uring"):
-        pair = [kind(os.path.join(work, options or "default"), given.build, options) for kind in (peers.Quorumfs, Timed)]
+        pair = [kind(os.path.join(work, options[1:] or "default"), given.build, options) for kind in (peers.Quorumfs, Timed)]
         for peer in pair:
             stack.callback(peer.stop)
             peer.start()

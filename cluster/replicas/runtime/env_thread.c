@@ -707,6 +707,11 @@ void qfs_env_thread_free(QfsEnvThread *self) {
 void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
   if (!draining)
     runs_inline = request->run_inline;
+  /* Not under the monitor: a MiB takes as long as ten short puts do there. */
+  if (request->type == QFS_REQUEST_WRITE && request->data != NULL &&
+      !(request->flags & QFS_WRITE_STAGE))
+    request->data_digest =
+        qfs_digest(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data));
   QfsCoordinator *coordinator = enter(self);
   if (coordinator != NULL) {
     qfs_coordinator_submit(coordinator, request);
