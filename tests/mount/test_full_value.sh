@@ -43,5 +43,23 @@ passes "values can be deleted all the same" rm "$mnt"/value*
 write_short() { echo short >"$mnt/short"; }
 passes "and then others be written" within 60 write_short
 unmount_store
+
+# A node that was away still has a deleted file, and no room for its successor. fs/doc/operating.md says what to do.
+for disk in "${disks[@]}"; do rm "$disk/other"; done
+mount_store "$options" || exit 1
+within 80 all_up
+passes "a file takes more than half of a disk" dd if="$work/film" of="$mnt/half" bs=1M count=32 status=none
+node=$(getfattr --absolute-names --only-values -n user.quorumfs.replicas "$mnt/half" | grep -o '[1-5]' | head -n 1)
+set_state "$node" down
+rm "$mnt/half"
+passes "and is replaced while one of its nodes is away" dd if="$work/film" of="$mnt/half" bs=1M count=32 status=none
+set_state "$node" up 2>/dev/null
+has "$(failure_of "$node")" full "that node has no room to catch up"
+set_state "$node" down
+passes "it can be evicted" "$QUORUMFS" nodes "$mnt" "$node" evict
+set_state "$node" up
+passes "and then returns" within 80 all_up
+passes "the file is whole" cmp -n $((32 << 20)) "$work/film" "$mnt/half"
+unmount_store
 release_disks
 finish

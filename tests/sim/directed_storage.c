@@ -310,6 +310,7 @@ static void test_shared_block(void) {
   g_autoptr(QfsChunk) first = NULL;
   Disk disk;
   disk_begin(&disk, 1);
+  g_assert_true(put(&disk, "key", 1, TRUE)); /* a first transaction keeps its bytes in rows */
   put_patch(&disk, 1);
   g_assert_true(disk.replica->ops->checkpoint(disk.replica, TRUE, NULL));
   put_patch(&disk, 2);
