@@ -134,8 +134,9 @@ typedef struct {
   guint64 version;
   guint64 seq;
   gboolean is_patch;
-  guint32 offset; /* of a patch: where `data` lies in the chunk; else 0 */
-  GBytes *data;   /* at most QFS_CHUNK_SIZE; what is missing reads as zeros; NULL in listings */
+  gboolean has_patches; /* qfs_replica_chunk only: `data` is of this row and of later patches */
+  guint32 offset;       /* of a patch: where `data` lies in the chunk; else 0 */
+  GBytes *data; /* at most QFS_CHUNK_SIZE; what is missing reads as zeros; NULL in listings */
 } QfsChunk;
 
 /* XXH3 over all fields of the row, with `data` for its own. */

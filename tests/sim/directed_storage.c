@@ -329,8 +329,34 @@ static void test_shared_block(void) {
   disk_end(&disk);
 }
 
+static void test_unreadable_at_start(void) {
+  /* One read fails while the log is loaded, each in turn. The replica then does not open, or it has
+   * every write. */
+  guint n_refused = 0;
+  gboolean has_failed = TRUE;
+  for (guint n = 1; has_failed; n++) {
+    Disk disk;
+    disk_begin(&disk, 1);
+    for (guint64 i = 1; i <= 3; i++)
+      g_assert_true(put_with_chunk(&disk, i, TRUE));
+    disk_kill(&disk);
+    disk.volume->read_fail_in = n;
+    disk.replica = qfs_sqlite_replica_open(disk.dir, 1, FALSE, FALSE, NULL);
+    has_failed = disk.volume->read_fail_in == 0;
+    disk.volume->read_fail_in = 0;
+    if (disk.replica == NULL) {
+      n_refused++;
+      disk_open(&disk);
+    }
+    g_assert_cmpuint(whole_version(&disk), ==, 3);
+    disk_end(&disk);
+  }
+  g_assert_cmpuint(n_refused, >, 0);
+}
+
 void directed_storage_add(void) {
   g_test_add_func("/storage/a-shared-block-stays-during-the-search", test_shared_block);
+  g_test_add_func("/storage/a-read-fails-at-the-start", test_unreadable_at_start);
   g_test_add_func("/storage/power-takes-no-bytes", test_bytes);
   g_test_add_func("/storage/lost-chunk-beside-a-good-copy", test_lost_chunk);
   g_test_add_func("/storage/after-a-failed-sync", test_failed_sync);

@@ -49,6 +49,7 @@ struct QfsScrubRange {
 typedef struct {
   QfsChunk name;
   QfsNodeSet at;
+  gboolean is_read; /* by some record */
 } Row;
 
 static void step(QfsCoordinator *c, QfsScrubRange *s);
@@ -230,7 +231,8 @@ static GArray *merge_rows(const QfsScrubRange *s) {
   GArray *rows = g_array_new(FALSE, FALSE, sizeof(Row));
   for (guint node = 1; node <= QFS_NODES_MAX; node++)
     for (guint i = 0; s->sums[node] != NULL && i < s->sums[node]->len; i++) {
-      const Row row = {((const QfsDigest *)s->sums[node]->pdata[i])->chunk, QFS_NODE_BIT(node)};
+      const Row row = {.name = ((const QfsDigest *)s->sums[node]->pdata[i])->chunk,
+                       .at = QFS_NODE_BIT(node)};
       g_array_append_val(all, row);
     }
   g_array_sort(all, by_name);
@@ -252,6 +254,7 @@ static gboolean is_lacking(const QfsCoordinator *c, const QfsScrubRange *s, cons
   return (s->listing & s->nodes & ~row->at) != 0 && row->name.seq <= c->settled;
 }
 
+/* Patches go before the row below them: with that row alone a node would answer with old bytes. */
 static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, guint to) {
   const QfsObjectId object = g_array_index(s->rows, Row, from).name.object;
   for (guint k = 0; k < s->records->len; k++) {
@@ -264,13 +267,17 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
            i < to && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version);)
         i++;
     for (gboolean is_read = TRUE; is_read && i > from; i--) {
-      const Row *row = &g_array_index(s->rows, Row, i - 1);
+      Row *row = &g_array_index(s->rows, Row, i - 1);
       if (!qfs_record_owns(record, row->name.version))
         continue;
-      if (is_lacking(c, s, row))
-        qfs_repair_missing(c, &row->name);
+      row->is_read = TRUE;
       is_read = row->name.is_patch;
     }
+  }
+  for (guint i = to; i > from; i--) {
+    const Row *row = &g_array_index(s->rows, Row, i - 1);
+    if (row->is_read && is_lacking(c, s, row))
+      qfs_repair_missing(c, &row->name);
   }
 }
 

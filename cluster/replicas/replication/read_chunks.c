@@ -5,7 +5,8 @@
  * lost or hidden by a damaged page. So, like the absence of a record, a hole is confirmed by a
  * second holder, if another one can answer. A row that only the second has is the right one, and
  * the first gets it (repair_chunk.c) if the version is still the newest of its key: its rows are
- * not replaced before a later one is acknowledged.
+ * not replaced before a later one is acknowledged. A row with patches is left to the scrub: the first
+ * holder may lack the patches too, and with the row alone it would answer with old bytes.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -87,6 +88,8 @@ static void take_answer(ChunkRead *cr, QfsRead *read) {
     if (cr->first->chunks[i] != NULL || read->chunks[i] == NULL)
       continue;
     cr->first->chunks[i] = g_steal_pointer(&read->chunks[i]);
+    if (cr->first->chunks[i]->has_patches && !BROKEN(row_given_without_patches))
+      continue;
     QfsChunk *name = g_memdup2(cr->first->chunks[i], sizeof(QfsChunk));
     name->data = NULL;
     g_ptr_array_add(cr->missing, name);
