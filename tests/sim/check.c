@@ -3,6 +3,7 @@
 
 #include "cluster/hybrid_clock.h"
 #include "cluster/replicas/protocol/placement.h"
+#include "content.h"
 
 #include <string.h>
 
@@ -314,9 +315,11 @@ static void check_noted(Sim *sim, SimOp *op) {
   SIM_CHECK(sim, op->count > 0 || record->attr.atime_ns >= SIM_OP_NS(op->id),
             "%s: its time is not there", sim_op_text(op));
   check_precondition(sim, op);
+  sim_check_seen(sim, op, op->key, record, &op->floor);
+  if (op->count > 0 && (guint64)op->first * SIM_CELL >= record->tail_offset)
+    return; /* a join beyond the last chunk has only read */
   check_held_but(sim, op->key->name, record, sim_disk_record, "held", sim_op_text(op),
                  incomplete_nodes(sim));
-  sim_check_seen(sim, op, op->key, record, &op->floor);
   sim_history_acked(op->key, op, record);
 }
 
