@@ -17,6 +17,7 @@
 #include "storage/files/plain_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -167,7 +168,8 @@ static gboolean make_temporary(Serve *serve, GError **error) {
 /* Runs the mount with standard error caught: libfuse and fusermount3 write there, and their lines
  * belong into the one line of our error. Newly allocated; "" when nothing was said. */
 static char *mount_and_listen(const QfsFsConfig *config, QfsFs **out_fs, GError **error) {
-  int saved = dup(STDERR_FILENO);
+  /* The fusermount3 of auto_unmount lives on, and must not keep our caller's pipe open. */
+  int saved = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
   int heard = memfd_create("stderr", MFD_CLOEXEC);
   if (heard >= 0)
     dup2(heard, STDERR_FILENO);

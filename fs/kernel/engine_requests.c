@@ -9,6 +9,7 @@
 #include <time.h>
 
 #define QUORUM_CACHE_US 10000
+#define SPACIOUS_BYTES (1u << 30)
 #define WARNINGS_PER_SECOND 5
 
 gint64 qfs_fs_now_ns(void) {
@@ -53,8 +54,14 @@ gboolean qfs_fs_may_write(QfsFs *fs) {
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   gboolean quorum = status->quorum;
   guint full = 0;
-  for (guint i = 0; i < status->nodes; i++)
-    full += status->node[i].is_full || status->node[i].is_nearly_full;
+  gboolean is_spacious = TRUE;
+  for (guint i = 0; i < status->nodes; i++) {
+    const QfsNodeStatus *node = &status->node[i];
+    full += node->is_full || node->is_nearly_full;
+    if (node->state == QFS_NODE_STATE_UP && node->replica.disk_total != 0)
+      is_spacious = is_spacious && node->replica.disk_free >= SPACIOUS_BYTES;
+  }
+  g_atomic_int_set(&fs->is_spacious, is_spacious);
   g_atomic_int_set(&fs->is_tight, status->shared != NULL
                                       ? status->shared->is_full
                                       : full > status->replicas - status->write_quorum);

@@ -137,6 +137,7 @@ struct QfsFs {
   gint in_flight;            /* atomic */
   gint closing;              /* atomic: no new publication is waited for */
   gint is_tight;             /* atomic: see qfs_fs_is_tight */
+  gint is_spacious;          /* atomic: each disk had 1 GiB free at the last qfs_fs_may_write */
   gint64 quorum_until_us;    /* atomic by calls_lock: a quorum was seen less than 10 ms ago */
   gint64 warned_second;      /* calls_lock: rate limit of the log */
   guint warned;

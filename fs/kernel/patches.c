@@ -74,7 +74,7 @@ static guint64 end_index(const QfsRequest *write) {
 void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write) {
   if (patches->fs->is_shared || (write->flags & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
       g_bytes_get_size(write->data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
-      patches->total >= PER_MOUNT_MAX || qfs_fs_is_tight(patches->fs))
+      patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->is_spacious))
     return;
   const Patched *file = g_hash_table_lookup(patches->files, inode);
   for (gsize i = write->offset / QFS_CHUNK_SIZE; file != NULL && i < end_index(write); i++)
@@ -137,7 +137,8 @@ static Patched *next_file_locked(QfsPatches *patches) {
   const gboolean ends = patches->until_us != 0;
   GHashTableIter iter;
   Patched *file;
-  if (patches->joining != NULL || (ends && now_us > patches->until_us))
+  if (patches->joining != NULL || qfs_fs_is_tight(patches->fs) ||
+      (ends && now_us > patches->until_us))
     return NULL;
   g_hash_table_iter_init(&iter, patches->files);
   while (g_hash_table_iter_next(&iter, NULL, (gpointer *)&file))
@@ -150,7 +151,7 @@ static Patched *next_file_locked(QfsPatches *patches) {
 /* For the first patched chunks in a row; NULL: the file needs none. */
 static QfsRequest *begin_join_locked(QfsPatches *patches, Patched *file) {
   GTreeNode *first = g_tree_node_first(file->counts);
-  if (first == NULL || file->inode->key == NULL || qfs_fs_is_tight(patches->fs)) {
+  if (first == NULL || file->inode->key == NULL) {
     forget_file(patches, file);
     return NULL;
   }
@@ -182,6 +183,7 @@ static void join_next(QfsPatches *patches) {
 
 static void due(gpointer data) {
   QfsPatches *patches = data;
+  qfs_fs_may_write(patches->fs); /* looks at the disks: a file may stay open for ever */
   g_mutex_lock(&patches->fs->lock);
   patches->is_armed = FALSE;
   g_mutex_unlock(&patches->fs->lock);

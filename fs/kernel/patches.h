@@ -4,9 +4,10 @@
  * the chunk has to fetch it. So this module remembers which chunks have patches, and bounds them:
  *
  *  J1. A chunk gets 16 patches at most. The next write stores the whole chunk.
- *  J2. A mount has 32,768 patches at most. Beyond that, and on full disks, writes store whole chunks.
+ *  J2. A mount has 32,768 patches at most. Beyond that writes store whole chunks. So they do while a
+ *      disk has less than 1 GiB free: patches must not take the room that their joins need.
  *  J3. When nobody has patched a file for a second, its patches are joined, one request at a time.
- *      A join that fails is not tried again.
+ *      Joins wait while disks are full. One that fails is not tried again.
  *
  * Only memory knows of patches. Those that a crash or an unmount leaves stay until their chunk is
  * written again. A shared store has none.

@@ -9,26 +9,23 @@
  * is always on, and `subtype` always "quorumfs": mounts are recognised by it. max_read and the like
  * are not offered: one write(2) of the promised size must travel in one request. */
 static const char *const fuse_names[] = {
-    "allow_other", "allow_root",  "auto_unmount",  "debug",   "ro",      "rw",
-    "suid",        "nosuid",      "dev",           "nodev",   "exec",    "noexec",
-    "noatime",     "nodiratime",  "nostrictatime", "dirsync", "fsname=", "context=",
-    "fscontext=",  "defcontext=", "rootcontext=",
+    "allow_other", "allow_root", "auto_unmount", "debug",       "ro",
+    "rw",          "suid",       "nosuid",       "dev",         "nodev",
+    "exec",        "noexec",     "noatime",      "nodiratime",  "dirsync",
+    "fsname=",     "context=",   "fscontext=",   "defcontext=", "rootcontext=",
 };
 
 /* For mount(8) and fstab; nothing to do here. */
 static const char *const ignored_names[] = {
-    "defaults",   "default_permissions",
-    "auto",       "noauto",
-    "_netdev",    "nofail",
-    "user",       "nouser",
-    "users",      "owner",
-    "group",      "atime",
-    "diratime",   "relatime",
-    "norelatime", "strictatime",
-    "lazytime",   "nolazytime",
-    "iversion",   "noiversion",
-    "silent",     "loud",
-    "subtype=",   "comment=",
+    "defaults",   "nostrictatime", "default_permissions",
+    "auto",       "noauto",        "_netdev",
+    "nofail",     "user",          "nouser",
+    "users",      "owner",         "group",
+    "atime",      "diratime",      "relatime",
+    "norelatime", "strictatime",   "lazytime",
+    "nolazytime", "iversion",      "noiversion",
+    "silent",     "loud",          "subtype=",
+    "comment=",
 };
 
 static gboolean in_table(const char *item, const char *const *names, gsize n_names) {
@@ -389,6 +386,8 @@ char *qfs_options_fuse_string(const QfsOptions *options) {
   if (!options->fsname_given && source != NULL)
     append_escaped(string, "fsname=", source);
   for (guint i = 0; i < options->fuse->len; i++)
-    append_escaped(string, "", g_ptr_array_index(options->fuse, i));
+    if (strcmp(options->fuse->pdata[i], "nodiratime") !=
+        0) /* libfuse refuses it; atime.c minds it */
+      append_escaped(string, "", options->fuse->pdata[i]);
   return g_string_free(string, FALSE);
 }

@@ -26,8 +26,11 @@ static char *timestamp_of(const QfsRecord *record) {
 
 /* Versions of a key with the same text are the same, byte for byte and attribute for attribute. */
 static char *version_of(const QfsRecord *record) {
+  QfsRecord seen = *record;
+  g_autoptr(GBytes) none = qfs_bytes_none();
+  seen.spans = none; /* a join of patches changes them, and nothing else */
   return g_strdup_printf("%" G_GUINT64_FORMAT "-%016" G_GINT64_MODIFIER "x", record->timestamp,
-                         qfs_record_version_digest(record));
+                         qfs_record_version_digest(&seen));
 }
 
 /* Of values only: a directory keeps a timestamp in this field (record.h). */

@@ -178,4 +178,11 @@ if unshare -m bash -c 'as_user_of_few true' 2>/dev/null; then
 else
   skip "and one of threads" "needs the right to mount"
 fi
+
+# Each flag that goes on to the kernel, with the output in a pipe, which nobody may keep open.
+mkdir "$work/flags"
+for flag in auto_unmount nodiratime noatime nostrictatime dirsync nosuid nodev noexec exec rw; do
+  passes "$flag mounts" limited 60 bash -o pipefail -c '"$0" mount -o "ephemeral,$1" "$2" 2>&1 | cat' "$QUORUMFS" "$flag" "$work/flags"
+  limited 60 "$QUORUMFS" umount "$work/flags" >/dev/null
+done
 finish

@@ -28,7 +28,7 @@ unjoined() {
          (w.object_unique, w.idx) = (p.object_unique, p.idx) and w.version > p.version) ${2-}"
 }
 all_joined() { [ "$(unjoined 'count(*)')" = 0 ]; }
-version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.timestamp "$mnt/$1"; }
+version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.version "$mnt/$1"; }
 
 mount_store $options,history=0 || exit 1
 make_file file
@@ -81,4 +81,11 @@ update file 20 7
 unmount_store
 mount_store $options || exit 1
 passes "the file is right after an unmount" is_right file
+unmount_store
+
+mount_shared_disk 120m
+mount_store $options,history=0 || exit 1
+random_bytes 16777216 >"$work/long" && cp "$work/long" "$mnt/long"
+passes "updates do not fill a small disk with patches" update long 3000 8
+passes "and the file is right" is_right long
 finish
