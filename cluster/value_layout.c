@@ -64,6 +64,7 @@ static void find_needs(QfsPlan *plan, const QfsRecord *base, guint64 base_end) {
   if (base_end > 0) {
     const guint64 stored = qfs_record_stored(base), tail = g_bytes_get_size(base->tail);
     plan->sparse = base->attr.holes > 0;
+    plan->is_uncounted = (base->attr.holes & QFS_HOLES_UNCOUNTED) != 0;
     plan->stored = stored - MIN(stored, tail);
   }
   for (guint i = 0; i < plan->chunks->len; i++) {
@@ -269,7 +270,8 @@ void qfs_plan_count(QfsPlan *plan, const QfsPlanChunk *chunk, GBytes *base, GByt
 
 guint64 qfs_plan_holes(const QfsPlan *plan) {
   const guint64 stored = (plan->needs_object ? plan->stored : 0) + g_bytes_get_size(plan->tail);
-  return plan->size - MIN(plan->size, stored);
+  const guint64 holes = plan->size - MIN(plan->size, stored);
+  return plan->is_uncounted && plan->needs_object ? holes | QFS_HOLES_UNCOUNTED : holes;
 }
 
 GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base) {

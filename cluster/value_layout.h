@@ -30,6 +30,7 @@ typedef struct {
   gboolean needs_object; /* there are chunks */
   gboolean drops_object; /* no chunk of the base is used any more */
   gboolean sparse; /* the base has holes: how many bytes a row has is known only by looking at it */
+  gboolean is_uncounted; /* QFS_HOLES_UNCOUNTED: set by who wanted a row and could not read it */
   /* bytes in chunks: the base's, and the new version's once each of `chunks` was counted */
   guint64 stored;
   GArray *chunks; /* QfsPlanChunk, ascending index */

@@ -629,10 +629,10 @@ gboolean qfs_inode_is_truncated_locked(const QfsInode *inode) {
 }
 
 void qfs_inode_set_version(const QfsAttr *attr, struct stat *st) {
-  const guint64 holes = S_ISREG(st->st_mode) ? MIN(attr->holes, attr->size) : 0;
+  const guint64 stored = S_ISREG(st->st_mode) ? qfs_attr_stored(attr) : attr->size;
   st->st_size = (off_t)attr->size;
   /* never 0 where a byte is: tar would take it for a hole */
-  st->st_blocks = (blkcnt_t)((attr->size - holes + 511) / 512);
+  st->st_blocks = (blkcnt_t)((stored + 511) / 512);
   st->st_mtim = to_timespec(attr->mtime_ns);
   st->st_ctim = to_timespec(attr->ctime_ns);
 }

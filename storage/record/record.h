@@ -42,6 +42,8 @@ G_BEGIN_DECLS
 #define QFS_CHUNK_SIZE 65536
 /* Largest file: 2^62 bytes (so that offsets never overflow a signed 64-bit sum). */
 #define QFS_VALUE_MAX (G_GUINT64_CONSTANT(1) << 62)
+/* A bit of QfsAttr.holes: a chunk of unknown length was replaced. It stays while the object does. */
+#define QFS_HOLES_UNCOUNTED (G_GUINT64_CONSTANT(1) << 63)
 
 /* Operation sequence number: which operation of which coordinator epoch wrote a version. Catch-up
  * follows it because explicit timestamps give no usable order. epoch: 28 bits, counter: 35 bits;
@@ -71,7 +73,8 @@ typedef struct {
   guint32 nlink;  /* LINKs that name it; 0: it is no such file */
   union {         /* one column: a value is no device */
     guint64 rdev; /* of special files */
-    /* of values: so many of its bytes are zeros that are not stored */
+    /* of values: so many of its bytes are zeros that are not stored; 0: it has no hole. With
+     * QFS_HOLES_UNCOUNTED there may be more. */
     guint64 holes;
   };
   guint64 size;                                  /* bytes; 0 for directories and tombstones */
@@ -154,8 +157,12 @@ static inline gboolean qfs_record_exists(const QfsRecord *record) {
 }
 
 /* Bytes of a value that are stored: in chunks, and as its tail. Never fewer than there are. */
+static inline guint64 qfs_attr_stored(const QfsAttr *attr) {
+  return attr->size - MIN(attr->size, attr->holes & ~QFS_HOLES_UNCOUNTED);
+}
+
 static inline guint64 qfs_record_stored(const QfsRecord *record) {
-  return record->attr.size - MIN(record->attr.size, record->attr.holes);
+  return qfs_attr_stored(&record->attr);
 }
 
 /* What it counts for in the size of a store (QfsReplicaStats): nothing, if it is no living value.

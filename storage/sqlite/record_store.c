@@ -142,9 +142,9 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
   *out_stored = (QfsCounted){-1, 0};
   if (!row)
     return TRUE;
-  const guint64 size = qfs_column_u64(cursor, 3), holes = qfs_column_u64(cursor, 4);
+  const QfsAttr attr = {.size = qfs_column_u64(cursor, 3), .holes = qfs_column_u64(cursor, 4)};
   out_stored->kind = (int)QFS_ROW_KIND(MAX(sqlite3_column_int(cursor, 2), 0));
-  out_stored->value_bytes = out_stored->kind == QFS_KIND_VALUE ? size - MIN(size, holes) : 0;
+  out_stored->value_bytes = out_stored->kind == QFS_KIND_VALUE ? qfs_attr_stored(&attr) : 0;
   return TRUE;
 }
 

@@ -184,6 +184,13 @@ static void add_chunk(QfsTransaction *t, GBytes *base) {
   g_ptr_array_add(t->chunks.rows, chunk);
 }
 
+/* The value must not come to look as if it had no hole: a patch would be stored where no row is. */
+static void add_chunk_unread(QfsTransaction *t) {
+  if (qfs_plan_wants_row(t->txn.plan, next_planned(t)) && !BROKEN(uncounted_holes_forgotten))
+    t->txn.plan->is_uncounted = TRUE;
+  add_chunk(t, NULL);
+}
+
 static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsTransaction *t = op->extra;
@@ -191,7 +198,7 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     qfs_op_goes_on(c, op);
     add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
   } else if (!next_planned(t)->need_base) { /* only its length was wanted */
-    add_chunk(t, NULL);
+    add_chunk_unread(t);
   } else if (!op->dead) {
     qfs_op_may_read_again(c, op, t->txn.writes[0].base->object, read);
   }
@@ -230,7 +237,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
       qfs_op_park(c, op);
       return;
     }
-    add_chunk(t, NULL);
+    add_chunk_unread(t);
   }
   if (!qfs_is_join(op->request))
     t->txn.writes[0].record->attr.holes = qfs_plan_holes(plan);
