@@ -53,11 +53,22 @@ static gboolean may_show(const Look *look, guint32 i, char promise) {
           (state == STATE_PASSING && (promise != 'w' || is_left_empty(look, i))));
 }
 
+/* The kernel takes a page first and looks at the size second. If a whole append comes between, it
+ * shows the zeros of the empty file's page in place of the new bytes (fs/doc/files.md). */
+static gboolean outlasted_first_write(const Look *look, const Version *version) {
+  const Version *next = version + 1;
+  return version->state == STATE_PASSING && version < version_at(look, look->to) &&
+         next->begun_us > look->began_us && next->finished_us != 0;
+}
+
 /* Up to where zeros may follow the end of a version. */
 static guint32 zeros_to(const Look *look, const Version *version) {
   const Through through = ways_to_read[look->way].through;
   if (look->crossing->ordinary)
     return FILE_MAX;
+  if ((through == THROUGH_A_MAP || through == THROUGH_PAGES) &&
+      outlasted_first_write(look, version))
+    return MIN(version[1].size, PAGE);
   if (through == THROUGH_A_MAP || (through == THROUGH_PAGES && version->cut))
     return (version->size + PAGE - 1) / PAGE * PAGE;
   return version->size;
