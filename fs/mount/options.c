@@ -385,9 +385,9 @@ char *qfs_options_fuse_string(const QfsOptions *options) {
   const char *source = options->is_etcd ? QFS_ETCD_SOURCE : options->engine.store;
   if (!options->fsname_given && source != NULL)
     append_escaped(string, "fsname=", source);
+  /* libfuse refuses nodiratime; atime.c minds it. */
   for (guint i = 0; i < options->fuse->len; i++)
-    if (strcmp(options->fuse->pdata[i], "nodiratime") !=
-        0) /* libfuse refuses it; atime.c minds it */
+    if (strcmp(options->fuse->pdata[i], "nodiratime") != 0)
       append_escaped(string, "", options->fuse->pdata[i]);
   return g_string_free(string, FALSE);
 }
