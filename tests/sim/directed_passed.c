@@ -2,11 +2,11 @@
  * afterwards is void (partial_starts.c). */
 #include "hand.h"
 
-/* Of what the request sends only node 4 gets any; then the daemon is killed. */
-static void leave_at_4(Hand *hand, QfsRequest *request) {
+/* Of what the request sends only these nodes get any; then the daemon is killed. */
+static void leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request) {
   const guint types = HAND_TYPE(APPLY) | HAND_TYPE(INTENT) | HAND_TYPE(COMMIT);
   for (guint i = 1; i <= hand->nodes; i++)
-    hand_lose(hand, i, i == 4 ? 0 : types);
+    hand_lose(hand, i, qfs_set_has(nodes, i) ? 0 : types);
   hand_submit(hand, request);
   hand_run(hand, 10000);
   g_assert_false(hand_is_answered(request));
@@ -51,7 +51,7 @@ static void check_removed_directory(Return how) {
   g_autofree char *first = child_of(hand, dir, "first"), *second = child_of(hand, dir, "second");
   g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at_4(hand, hand_rmdir_request(dir));
+  leave_at(hand, NODES(4), hand_rmdir_request(dir));
   g_assert_cmpint(hand_row(hand, 4, dir)->kind, ==, QFS_KIND_TOMBSTONE);
   start_without(hand, NODES(1, 4));
   g_assert_cmpint(hand_put(hand, first, "value"), ==, QFS_OK);
@@ -88,7 +88,7 @@ static void test_condition(void) {
   hidden->if_timestamp = swap->if_timestamp = 5;
   g_assert_cmpint(hand_wait(hand, first), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at_4(hand, hidden);
+  leave_at(hand, NODES(4), hidden);
   start_without(hand, NODES(1, 4));
   g_assert_cmpint(hand_wait(hand, swap), ==, QFS_OK);
   return_of_4(hand, NEXT_LIFE);
@@ -108,7 +108,7 @@ static void test_exclusive(void) {
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at_4(hand, hidden);
+  leave_at(hand, NODES(4), hidden);
   start_without(hand, NODES(1, 4));
   g_assert_cmpint(hand_wait(hand, other), ==, QFS_OK);
   return_of_4(hand, NEXT_LIFE);
@@ -124,7 +124,7 @@ static void test_batch(void) {
                   *to = hand_key(hand, "to", NODES(1, 4, 5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at_4(hand, hand_two_keys(QFS_REQUEST_RENAME, from, to));
+  leave_at(hand, NODES(4), hand_two_keys(QFS_REQUEST_RENAME, from, to));
   g_assert_cmpuint(hand_intents(hand, 4), ==, 1);
   start_without(hand, NODES(1, 4));
   hand_assert_value(hand, from, "value");
@@ -169,7 +169,7 @@ static void test_united(void) {
                   *child = child_of(hand, dir, "child");
   g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at_4(hand, hand_rmdir_request(dir));
+  leave_at(hand, NODES(4), hand_rmdir_request(dir));
   hand->away = NODES(4);
   g_assert_true(hand_start(hand));
   g_assert_cmpint(hand_put(hand, child, "value"), ==, QFS_OK);
@@ -186,6 +186,67 @@ static void test_united(void) {
   hand_settle(hand, NODES(1, 2, 4, 5));
   g_assert_cmpint(hand_row(hand, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
   g_assert_cmpint(hand_row(hand, 2, dir)->kind, ==, QFS_KIND_DIRECTORY);
+  hand_free(hand);
+}
+
+/* Seven nodes and four replicas. A start without nodes 1, 3 and 4 makes a file in `dir`. The next
+ * start meets these three, and not two of the others. */
+static void unite_without(Hand *hand, const char *dir, QfsNodeSet missing) {
+  g_autofree char *prefix = hand_in(dir, "child");
+  g_autofree char *child = hand_key(hand, prefix, NODES(2, 5, 6, 7));
+  hand->away = NODES(1, 3, 4);
+  g_assert_true(hand_start(hand));
+  g_assert_cmpint(hand_put(hand, child, "value"), ==, QFS_OK);
+  hand_kill(hand);
+  hand->away = missing;
+  g_assert_true(hand_start(hand));
+  hand->away = 0;
+  hand_settle(hand, qfs_set_all(7));
+  hand_assert_value(hand, child, "value");
+}
+
+static void check_directory_of_four(gboolean is_settled, QfsNodeSet removed_at,
+                                    QfsNodeSet missing) {
+  Hand *hand = hand_new(7, 4);
+  g_autofree char *dir = hand_key(hand, "dir", NODES(2, 3, 4, 6));
+  g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
+  if (is_settled)
+    hand_settle(hand, qfs_set_all(7));
+  leave_at(hand, removed_at, hand_rmdir_request(dir));
+  unite_without(hand, dir, missing);
+  g_assert_cmpint(hand_row(hand, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
+  hand_free(hand);
+}
+
+/* One void row and two missing nodes are not four: a holder has the directory. */
+static void test_holder_is_left(void) {
+  check_directory_of_four(TRUE, NODES(4), NODES(5, 7));
+}
+
+/* No holder has the directory. But the start in between gave it to nodes 5 and 7. */
+static void test_later_row_is_left(void) {
+  check_directory_of_four(FALSE, NODES(3, 4), NODES(2, 6));
+}
+
+static void test_void_is_left(void) {
+  /* Only rows that nobody acknowledged are left of the key. It was read, so all holders come to have it. */
+  Hand *hand = hand_new(7, 4);
+  g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4, 6));
+  g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(7));
+  leave_at(hand, NODES(3, 4), hand_put_request(key, "hidden"));
+  hand->away = NODES(3, 4);
+  g_assert_true(hand_start(hand));
+  g_assert_cmpint(hand_put(hand, "other", "value"), ==, QFS_OK);
+  hand_settle(hand, NODES(1, 2, 5, 6, 7));
+  hand_kill(hand);
+  hand->away = NODES(2, 6);
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, NODES(1, 3, 4, 5, 7));
+  hand_assert_value(hand, key, "hidden");
+  hand->away = 0;
+  hand_settle(hand, qfs_set_all(7));
+  g_assert_cmpuint(hand_row(hand, 2, key)->timestamp, ==, hand_row(hand, 4, key)->timestamp);
   hand_free(hand);
 }
 
@@ -228,7 +289,7 @@ static void test_first_to_return(void) {
   hand_take_away(hand, 2);
   hand_take_away(hand, 3);
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  leave_at_4(hand, hand_put_request(key, "hidden"));
+  leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   return_of_4_before_2_and_3(hand);
   check_copies(hand, key, NODES(2, 3));
   hand_free(hand);
@@ -241,7 +302,7 @@ static void test_nobody_can_tell(void) {
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   hand_take_away(hand, 2);
   hand_take_away(hand, 3);
-  leave_at_4(hand, hand_put_request(key, "hidden"));
+  leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   return_of_4_before_2_and_3(hand);
   hand_run(hand, HAND_SECOND);
   for (guint i = 2; i <= 3; i++) /* whether it counts or not */
@@ -255,7 +316,7 @@ static void test_silent_owner(void) {
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  leave_at_4(hand, hand_put_request(key, "hidden"));
+  leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   hand->away = NODES(4);
   g_assert_true(hand_start(hand));
   hand_take_away(hand, 3);
@@ -274,6 +335,9 @@ static void test_silent_owner(void) {
 
 void directed_passed_add(void) {
   g_test_add_func("/passed/removal-of-a-directory-at-who-is-united", test_united);
+  g_test_add_func("/passed/four-replicas-and-a-holder-is-left", test_holder_is_left);
+  g_test_add_func("/passed/four-replicas-and-a-later-row-is-left", test_later_row_is_left);
+  g_test_add_func("/passed/four-replicas-and-only-void-rows-are-left", test_void_is_left);
   g_test_add_func("/passed/removal-of-a-directory", test_directory);
   g_test_add_func("/passed/removal-of-a-directory-in-the-same-life", test_directory_same_life);
   g_test_add_func("/passed/removal-of-a-directory-two-lives-later", test_directory_later);

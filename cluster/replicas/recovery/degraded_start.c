@@ -25,7 +25,9 @@
  *     and given it new numbers, or it was settled by then, at all K holders. At less than a write
  *     quorum of those a void version may have taken its place, and some are missing: while one of K
  *     is left nothing is lost by leaving out what is void. Else (K is even, or nodes were evicted)
- *     it may be all that is left, and counts.
+ *     it may be all that is left. That is decided key by key, for others may have built on the key:
+ *     void rows count if they and the missing nodes make K, and no row of a later life is found.
+ *     After an eviction one void row is enough: the version may have been at fewer than K.
  * U4. What is settled is at all K holders, so that all but one of them may be missing; what is not,
  *     at a write quorum of those who were in the in-sync set since then.
  */
@@ -90,9 +92,11 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
          (has_member && recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
 }
 
-gboolean qfs_degraded_start_has_all(const QfsCoordinator *c) {
-  const guint replicas = qfs_replicas(c);
-  return qfs_set_size(missing_nodes(c)) + qfs_write_quorum(replicas) <= replicas;
+guint qfs_degraded_start_voids_needed(const QfsCoordinator *c) {
+  const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
+  if (missing + qfs_write_quorum(replicas) <= replicas || BROKEN(void_never_counts))
+    return 0;
+  return qfs_evicted(c) != 0 || BROKEN(void_counts_beside_holder) ? 1 : replicas - missing;
 }
 
 /* Who left last. */

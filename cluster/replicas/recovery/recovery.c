@@ -313,7 +313,7 @@ static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
           "too many in-sync nodes are missing, but what they have is at others: these are united");
   recovery_start(c, begin, qfs_degraded_start_from(c));
   c->recovery->is_degraded = TRUE;
-  c->recovery->voids_count = !qfs_degraded_start_has_all(c);
+  c->recovery->voids_needed = qfs_degraded_start_voids_needed(c);
   c->recovery->relied = qfs_peers_intact(c);
 }
 

@@ -27,6 +27,7 @@ typedef struct {
 typedef struct {
   guint node;
   QfsRecord *record;
+  guint64 void_since; /* operations from here on are of lives that did without it; 0: none did */
 } QfsRecoveryGuest;
 
 struct QfsRecovery {
@@ -36,7 +37,7 @@ struct QfsRecovery {
   gboolean marks_all;   /* ... of all keys; else of those that are not blocked */
   guint64 void_below;   /* what the view said of that when it began */
   gboolean is_degraded; /* with what nodes that left the in-sync set have: degraded_start.c */
-  gboolean voids_count; /* degraded: what starts did without may be all that is left (U3) */
+  guint voids_needed;   /* degraded: qfs_degraded_start_voids_needed */
   QfsNodeSet relied;    /* degraded: it began because these are there, and ends with any of them */
   guint64 from;         /* operations above this are looked at */
   guint64 begun_after;  /* what is found gets numbers above this */
@@ -81,10 +82,8 @@ void qfs_recovery_write_more(QfsCoordinator *c);
 /* ---- recovery_batches.c ---- */
 
 void qfs_recovery_init_batches(QfsRecovery *r);
-/* A row of `node`, which is no member. What an earlier start did without may be undone in part
- * there: FALSE. */
-gboolean qfs_recovery_counts(const QfsCoordinator *c, guint node, const QfsRecord *record);
-void qfs_recovery_note_guest(QfsRecovery *r, guint node, QfsRecord *record);
+/* A row of `node`, which is no member. */
+void qfs_recovery_note_guest(QfsCoordinator *c, guint node, QfsRecord *record);
 void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer); /* the last scan of a node */
 void qfs_recovery_spread_intents(QfsCoordinator *c);
 void qfs_recovery_remove_intents(QfsCoordinator *c);

@@ -38,26 +38,28 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
 
 /* ---- what counts ---- */
 
-void qfs_recovery_note_guest(QfsRecovery *r, guint node, QfsRecord *record) {
+/* What an earlier start did without may be undone in part at a node that was catching up; and
+ * others may have built on what they saw without it. */
+static guint64 row_void_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
+  const QfsRecovery *r = c->recovery;
+  if (r->is_degraded &&
+      (BROKEN(void_counts_when_united) || record->seq <= qfs_degraded_start_settled_at(c, node)))
+    return 0;
+  if (record->seq < r->void_below && !BROKEN(void_versions_taken))
+    return r->void_below;
+  return qfs_partial_start_voids(c, record->seq, qfs_key_hash(record->key));
+}
+
+void qfs_recovery_note_guest(QfsCoordinator *c, guint node, QfsRecord *record) {
+  QfsRecovery *r = c->recovery;
   GPtrArray *rows = g_hash_table_lookup(r->guests, record->key);
   if (rows == NULL) {
     rows = g_ptr_array_new_with_free_func(guest_free);
     g_hash_table_insert(r->guests, g_strdup(record->key), rows);
   }
   QfsRecoveryGuest *guest = g_new(QfsRecoveryGuest, 1);
-  *guest = (QfsRecoveryGuest){node, qfs_record_ref(record)};
+  *guest = (QfsRecoveryGuest){node, qfs_record_ref(record), row_void_since(c, node, record)};
   g_ptr_array_add(rows, guest);
-}
-
-/* What an earlier start did without may be undone in part at a node that was catching up; and
- * others may have built on what they saw without it. */
-gboolean qfs_recovery_counts(const QfsCoordinator *c, guint node, const QfsRecord *record) {
-  const QfsRecovery *r = c->recovery;
-  if (r->is_degraded && (r->voids_count || BROKEN(void_counts_when_united) ||
-                         record->seq <= qfs_degraded_start_settled_at(c, node)))
-    return TRUE;
-  return (record->seq >= r->void_below || BROKEN(void_versions_taken)) &&
-         qfs_partial_start_voids(c, record->seq, qfs_key_hash(record->key)) == 0;
 }
 
 /* An earlier life had seen what became of the batch when its operations began: the first one of
@@ -121,7 +123,7 @@ static gboolean is_of(const QfsRecoveryGuest *guest, const QfsFoundIntent *found
 }
 
 /* What a life numbered that had seen what became of the batch is not void with it. */
-static gboolean is_void(const QfsRecoveryGuest *guest, GPtrArray *abandoned) {
+static gboolean is_of_abandoned(const QfsRecoveryGuest *guest, GPtrArray *abandoned) {
   for (guint i = 0; i < abandoned->len; i++) {
     const QfsFoundIntent *found = abandoned->pdata[i];
     if (found->void_since != 0 && guest->record->seq >= found->void_since &&
@@ -134,15 +136,35 @@ static gboolean is_void(const QfsRecoveryGuest *guest, GPtrArray *abandoned) {
   return FALSE;
 }
 
+/* May the void ones among the rows of one key be all that is left of it? degraded_start.c, U3. */
+static gboolean are_voids_needed(const QfsRecovery *r, const GPtrArray *rows,
+                                 GPtrArray *abandoned) {
+  const QfsRecoveryGuest *first = rows->pdata[0];
+  const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
+  guint64 latest = at_members != NULL ? at_members->seq : 0, void_since = 0;
+  QfsNodeSet void_at = 0;
+  for (guint i = 0; i < rows->len; i++) {
+    const QfsRecoveryGuest *guest = rows->pdata[i];
+    if (!is_of_abandoned(guest, abandoned))
+      latest = MAX(latest, guest->record->seq);
+    void_since = MAX(void_since, guest->void_since);
+    void_at |= guest->void_since != 0 ? QFS_NODE_BIT(guest->node) : 0;
+  }
+  return r->voids_needed > 0 && qfs_set_size(void_at) >= r->voids_needed &&
+         (latest < void_since || BROKEN(void_counts_beside_later_row));
+}
+
 static void take_guests(QfsRecovery *r, GPtrArray *abandoned) {
   GHashTableIter iter;
   gpointer value;
   g_hash_table_iter_init(&iter, r->guests);
   while (g_hash_table_iter_next(&iter, NULL, &value)) { /* in any order: the newest wins */
     const GPtrArray *rows = value;
+    const gboolean voids_count = are_voids_needed(r, rows, abandoned);
     for (guint i = 0; i < rows->len; i++) {
       const QfsRecoveryGuest *guest = rows->pdata[i];
-      if (!is_void(guest, abandoned) || BROKEN(abandoned_batch_by_half))
+      if ((guest->void_since == 0 || voids_count) &&
+          (!is_of_abandoned(guest, abandoned) || BROKEN(abandoned_batch_by_half)))
         qfs_recovery_take_record(r, guest->record);
     }
   }

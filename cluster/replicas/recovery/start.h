@@ -27,7 +27,9 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
 guint64 qfs_degraded_start_from(const QfsCoordinator *c);
 /* operations up to this were settled when it left the in-sync set */
 guint64 qfs_degraded_start_settled_at(const QfsCoordinator *c, guint node);
-gboolean qfs_degraded_start_has_all(const QfsCoordinator *c); /* U3 */
+/* U3. At how many nodes must a key have void rows, for these to be all that is left of it? 0: they
+ * never are. */
+guint qfs_degraded_start_voids_needed(const QfsCoordinator *c);
 /* the members to begin with */
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
 void qfs_degraded_start_tell(QfsCoordinator *c);   /* once, what is waited for */
