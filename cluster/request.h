@@ -292,8 +292,6 @@ struct QfsRequest {
   QfsRecord *replaced;
   gboolean superseded;
   gboolean is_patched; /* QFS_WRITE_PATCH */
-  guint64
-      data_digest; /* the engine's: qfs_digest of `data`, if it has worked that out ahead; or 0 */
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;
@@ -301,6 +299,8 @@ struct QfsRequest {
 
   guint64 mark; /* the requester's own */
   gpointer op;  /* the engine's own */
+  /* the engine's own: qfs_digest of `data`, if it has worked that out ahead; or 0 */
+  guint64 data_digest;
 };
 
 /* Every pointer NULL, every number 0; key is copied (may be NULL). */

@@ -141,7 +141,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
       FUSE_CAP_EXPIRE_ONLY | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL |
       /* the umask counts only where there is no default list */
       FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT;
-  /* Not: killpriv (the kernel clears set-id bits by SETATTR, and the engine on writes), automatic
+  /* Not: killpriv (transport.h asks for its successor), automatic
    * invalidation (a database's pages would go after each write), explicit invalidation only (a size
    * that is told anew makes the kernel drop all pages, which does no harm), splicing (values are in
    * memory anyway). */
@@ -236,7 +236,9 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->is_shared = qfs_engine_is_shared(fs->engine);
   fs->threads = config->threads > 0 ? config->threads : 3;
   fs->cached_names = config->cached_names > 0 ? config->cached_names : QFS_CACHED_NAMES_DEFAULT;
-  fs->wants_uring = config->uring;
+  fs->wants_uring = config->uring && !fs->is_shared;
+  if (!config->uring && !fs->is_shared)
+    fs->without_uring = "the mount has the option nouring";
   fs->uid = config->uid;
   fs->gid = config->gid;
   fs->ready = config->ready;

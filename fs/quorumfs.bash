@@ -1,7 +1,7 @@
 # bash completion for quorumfs                                             -*- shell-script -*-
 # Commands, options, mount options, node numbers and states; paths are completed as files.
 
-_quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= history= history_step= size= cached_names= uring log= metrics= ephemeral
+_quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= history= history_step= size= cached_names= nouring log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root auto_unmount ro rw noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= chunks= chunks_region= chunks_cacert=
   chunks_key_file= read_leases stale_reads= lease= garbage_delay= compact='

@@ -235,7 +235,7 @@ static gboolean mount_store(Serve *serve, GError **error) {
       .metrics_url = serve->metrics != NULL ? qfs_metrics_http_url(serve->metrics) : NULL,
       .noatime = qfs_options_has_fuse(serve->options, "noatime") ||
                  qfs_options_has_fuse(serve->options, "ro"),
-      .nodiratime = qfs_options_has_fuse(serve->options, "nodiratime"),
+      .nodiratime = serve->options->nodiratime,
       .ready = tell_ready,
       .ready_data = serve,
   };

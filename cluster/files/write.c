@@ -119,7 +119,7 @@ static gboolean require_place(QfsTxn *txn) {
 static void drop_privileges(QfsRecord *record) {
   GBytes *rest;
   gsize len;
-  record->attr.mode &= ~(guint32)(S_ISUID | ((record->attr.mode & S_IXGRP) ? S_ISGID : 0));
+  record->attr.mode &= ~qfs_setid_bits(record->attr.mode);
   if (qfs_xattrs_find(record->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL &&
       qfs_xattrs_change(record->xattrs, QFS_XATTR_CAPABILITY, NULL, 0, QFS_XATTR_SET, &rest) == 0)
     qfs_set_bytes(&record->xattrs, rest);

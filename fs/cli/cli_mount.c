@@ -39,7 +39,7 @@ static const char description[] =
     "  history_step=MS       how soon after a change such a moment is kept (default: 10000)\n"
     "  size=SIZE             what all values may take, one copy of each, such as 10G (default: 0, "
     "any)\n"
-    "  uring                 take requests by io_uring, where the kernel offers it\n"
+    "  nouring               take requests by /dev/fuse, also where the kernel offers io_uring\n"
     "  cached_names=N        files that the kernel may keep known at once (default: 131072)\n"
     "  log=FILE              messages are appended to FILE, with their times, not sent to the "
     "system log\n"

@@ -74,11 +74,12 @@ struct QfsCall {
   guint attempts;
   QfsAttr attr;
   QfsLock lock;
-  GBytes *xattrs;      /* of what is created; NULL: none */
-  gboolean got_group;  /* who sets an access list is in the file's group */
-  gboolean blocks;     /* SETATTR: the inode's list of attributes changes, too */
-  gboolean has_handle; /* GETATTR: of an open file, as lseek(2) asks */
-  gboolean cuts;       /* SETATTR, OPEN: the file becomes shorter (pages.h P3) */
+  GBytes *xattrs;       /* of what is created; NULL: none */
+  gboolean got_group;   /* who sets an access list is in the file's group */
+  gboolean blocks;      /* SETATTR: the inode's list of attributes changes, too */
+  gboolean drops_setid; /* SETATTR: set-id bits go, if the file has any */
+  gboolean has_handle;  /* GETATTR: of an open file, as lseek(2) asks */
+  gboolean cuts;        /* SETATTR, OPEN: the file becomes shorter (pages.h P3) */
   GBytes *data;
   gpointer extra; /* of an operation of the past; freed without a lock held */
   GDestroyNotify extra_free;

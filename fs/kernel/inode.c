@@ -605,6 +605,15 @@ static void fill_control(QfsFs *fs, const QfsInode *inode, struct stat *st) {
   st->st_mtim = st->st_atim = st->st_ctim = to_timespec(qfs_fs_now_ns());
 }
 
+gboolean qfs_inode_has_writer_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->kind == QFS_HANDLE_WRITER || handle->kind == QFS_HANDLE_BOTH)
+      return TRUE;
+  }
+  return FALSE;
+}
+
 gboolean qfs_inode_has_direct_writer_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;

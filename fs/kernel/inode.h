@@ -205,6 +205,7 @@ GBytes *qfs_inode_child_xattrs_locked(const QfsInode *dir, mode_t umask, mode_t 
 gboolean qfs_inode_is_dir(const QfsInode *inode);
 /* Does somebody write past the page cache? */
 gboolean qfs_inode_has_direct_writer_locked(const QfsInode *inode);
+gboolean qfs_inode_has_writer_locked(const QfsInode *inode); /* direct or not */
 /* By an open with O_TRUNC that is not published yet: then the kernel is told the size 0
  * (pages.h). */
 gboolean qfs_inode_is_truncated_locked(const QfsInode *inode);

@@ -13,11 +13,8 @@ static gboolean has_debts(QfsFs *fs) {
 static gboolean is_written(QfsFs *fs, guint64 ino) {
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
-  gboolean is = (inode == NULL || inode->control) && has_debts(fs);
-  for (const GList *l = inode != NULL ? inode->handles.head : NULL; l != NULL; l = l->next) {
-    const QfsHandle *handle = l->data;
-    is |= handle->kind == QFS_HANDLE_WRITER || handle->kind == QFS_HANDLE_BOTH;
-  }
+  const gboolean is =
+      inode == NULL || inode->control ? has_debts(fs) : qfs_inode_has_writer_locked(inode);
   g_mutex_unlock(&fs->lock);
   return is;
 }

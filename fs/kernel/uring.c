@@ -120,6 +120,12 @@ static void set_state_locked(Entry *entry, State state) {
   entry->state = state;
 }
 
+static void arm_locked(Entry *entry) {
+  set_state_locked(entry, ARMED);
+  entry->answered_us = 0;
+  entry->unique = 0;
+}
+
 /* ---- a thread's ring ---- */
 
 typedef struct {
@@ -310,11 +316,8 @@ static gboolean await_answer(Thread *thread) {
     }
   }
   const gboolean commits = entry->owner == thread->owner && entry->answered_us != 0;
-  if (commits) {
-    set_state_locked(entry, ARMED);
-    entry->answered_us = 0;
-    entry->unique = 0;
-  }
+  if (commits)
+    arm_locked(entry);
   g_mutex_unlock(&queue->lock);
   return commits;
 }
@@ -347,9 +350,7 @@ static gboolean arm_first(Thread *thread) {
   const gboolean takes = is_new || (entry->state == SERVING && entry->answered_us != 0);
   if (takes) {
     thread->owner = ++entry->owner;
-    set_state_locked(entry, ARMED);
-    entry->answered_us = 0;
-    entry->unique = 0;
+    arm_locked(entry);
   }
   g_mutex_unlock(&entry->queue->lock);
   if (!takes)

@@ -9,10 +9,10 @@
  * is always on, and `subtype` always "quorumfs": mounts are recognised by it. max_read and the like
  * are not offered: one write(2) of the promised size must travel in one request. */
 static const char *const fuse_names[] = {
-    "allow_other", "allow_root", "auto_unmount", "debug",       "ro",
-    "rw",          "suid",       "nosuid",       "dev",         "nodev",
-    "exec",        "noexec",     "noatime",      "nodiratime",  "dirsync",
-    "fsname=",     "context=",   "fscontext=",   "defcontext=", "rootcontext=",
+    "allow_other", "allow_root", "auto_unmount", "debug",        "ro",
+    "rw",          "suid",       "nosuid",       "dev",          "nodev",
+    "exec",        "noexec",     "noatime",      "dirsync",      "fsname=",
+    "context=",    "fscontext=", "defcontext=",  "rootcontext=",
 };
 
 /* For mount(8) and fstab; nothing to do here. */
@@ -44,6 +44,7 @@ QfsOptions *qfs_options_new(void) {
   options->engine.history_s = QFS_HISTORY_S_DEFAULT;
   options->engine.moment_step_ms = QFS_MOMENT_STEP_S * 1000;
   options->engine.scrub_period_s = QFS_OPTIONS_SCRUB_S_DEFAULT;
+  options->uring = TRUE;
   options->fuse = g_ptr_array_new_with_free_func(g_free);
   options->others = g_ptr_array_new_with_free_func(g_free);
   return options;
@@ -103,7 +104,8 @@ static guint node_of_name(const char *name) {
 }
 
 static gboolean is_flag(const char *name) {
-  static const char *const flags[] = {"sync", "async", "ephemeral", "existing", "faults", "uring"};
+  static const char *const flags[] = {"sync",   "async", "ephemeral", "existing",
+                                      "faults", "uring", "nouring",   "nodiratime"};
   return in_table(name, flags, G_N_ELEMENTS(flags)) ||
          in_table(name, fuse_names, G_N_ELEMENTS(fuse_names)) ||
          in_table(name, ignored_names, G_N_ELEMENTS(ignored_names));
@@ -166,6 +168,10 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
     options->engine.existing = TRUE;
   else if (strcmp(name, "uring") == 0)
     options->uring = TRUE;
+  else if (strcmp(name, "nouring") == 0)
+    options->uring = FALSE;
+  else if (strcmp(name, "nodiratime") == 0)
+    options->nodiratime = TRUE;
   else if (strcmp(name, "faults") == 0)
     options->engine.faults = TRUE;
   else if (in_table(name, need_value, G_N_ELEMENTS(need_value)) || node_of_name(name) != 0)
@@ -385,9 +391,7 @@ char *qfs_options_fuse_string(const QfsOptions *options) {
   const char *source = options->is_etcd ? QFS_ETCD_SOURCE : options->engine.store;
   if (!options->fsname_given && source != NULL)
     append_escaped(string, "fsname=", source);
-  /* libfuse refuses nodiratime; atime.c minds it. */
   for (guint i = 0; i < options->fuse->len; i++)
-    if (strcmp(options->fuse->pdata[i], "nodiratime") != 0)
-      append_escaped(string, "", options->fuse->pdata[i]);
+    append_escaped(string, "", options->fuse->pdata[i]);
   return g_string_free(string, FALSE);
 }

@@ -35,7 +35,7 @@ typedef struct {
   /* the name of the first option that only this engine has; NULL: none was given */
   char *of_embedded, *of_etcd;
   gboolean wants_atime;
-  gboolean uring;
+  gboolean uring, nodiratime;
   guint cached_names; /* 0: the default */
   gboolean ephemeral; /* `engine.store` is chosen, made and removed by who mounts */
   char *temporary;   /* the directory for an ephemeral store, if it is there already: temporary.h */

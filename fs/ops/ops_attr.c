@@ -415,12 +415,28 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
   run_setattr(call);
 }
 
-/* chmod of a file whose access list is not known for certain looks at it first. Lock held; TRUE:
- * released. */
-static gboolean get_acl_first_unlock(QfsCall *call) {
+/* The kernel leaves set-id bits to the daemon (transport.h), which makes a chmod of them. A SETATTR
+ * that sets nothing comes before a write, or is a chown(-1, -1), which anybody may call. */
+static void drop_setid_locked(QfsCall *call) {
+  const QfsInode *inode = call->inode;
+  if (!call->drops_setid || inode->record == NULL)
+    return;
+  const QfsAttr *attr = &inode->record->attr;
+  const guint32 bits = qfs_setid_bits(attr->mode);
+  const gboolean is_entitled = (call->mask & ~(guint)QFS_ATTR_MODE) != QFS_ATTR_CTIME ||
+                               call->uid == 0 || call->uid == attr->uid ||
+                               qfs_inode_has_writer_locked(inode);
+  call->mask =
+      bits != 0 && is_entitled ? call->mask | QFS_ATTR_MODE : call->mask & ~(guint)QFS_ATTR_MODE;
+  call->attr.mode = attr->mode & 07777 & ~bits;
+}
+
+/* A change of the mode builds on the record, for its access list and its set-id bits. Lock held;
+ * TRUE: released. */
+static gboolean get_record_first_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
-  if ((call->mask & QFS_ATTR_MODE) == 0 || !inode->named || inode->pending ||
-      inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= 16)
+  if (((call->mask & QFS_ATTR_MODE) == 0 && !call->drops_setid) || !inode->named ||
+      inode->pending || inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= 16)
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   g_mutex_unlock(&call->fs->lock);
@@ -471,6 +487,9 @@ static void run_setattr(QfsCall *call) {
                                    comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL
                                                                        : QFS_PUBLISH_CREATION))
     return;
+  if (get_record_first_unlock(call))
+    return;
+  drop_setid_locked(call);
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);
     if (qfs_former_change_locked(inode, call->mask, &call->attr, xattrs)) {
@@ -490,8 +509,6 @@ static void run_setattr(QfsCall *call) {
     reply_known_unlock(call, ESTALE);
     return;
   }
-  if (get_acl_first_unlock(call))
-    return;
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->mask = call->mask;
   request->attr = call->attr;
@@ -548,6 +565,9 @@ static void translate(QfsCall *call, const struct stat *st, int to_set) {
     attr->mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW ? now : to_ns(st->st_mtim);
   }
   call->mask = mask;
+  call->drops_setid = !call->fs->is_shared && call->inode->mode != S_IFDIR &&
+                      !(mask & QFS_ATTR_MODE) &&
+                      (mask == QFS_ATTR_CTIME || (to_set & FUSE_SET_ATTR_KILL_SUID));
 }
 
 static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,

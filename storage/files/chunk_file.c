@@ -25,6 +25,13 @@
 /* A file up to this length is believed. */
 #define SIZE_USUAL (G_GUINT64_CONSTANT(1) << 34)
 
+/* The file never grows by more blocks between two syncs: a place beyond that is no store's. */
+#define LOST_BLOCKS_MAX 65536
+
+/* B5. Free blocks wait for so long after the last write, and take so small a part of the disk. */
+#define REUSE_US G_USEC_PER_SEC
+#define REUSE_PART 64
+
 #define SLOT_BYTES 4096
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
 #define SLOT_SHIFT 48
@@ -38,6 +45,7 @@ struct QfsBlocks {
   char *path;
   sqlite3_file *file; /* NULL: not open */
   gboolean is_writer;
+  GHashTable *copies; /* guint64 place -> GBytes */
 
   /* writer */
   /* the same file, for what SQLite's VFS can't do; -1: behind another file system layer there is
@@ -53,6 +61,7 @@ struct QfsBlocks {
   guint64 filling;         /* the shared block that takes the next patch ... */
   guint slots_left;        /* ... in its last so many slots; 0: none does */
   gboolean knows_no_holes; /* the file system */
+  gint64 written_us;       /* monotonic; the last time */
   gboolean removes_all;
   gboolean is_searching;
 };
@@ -112,6 +121,8 @@ QfsBlocks *qfs_blocks_new(const char *dir) {
   blocks->path = g_build_filename(dir, "replica.db-data", NULL);
   blocks->is_synced = TRUE;
   blocks->fd = -1;
+  blocks->copies =
+      g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, (GDestroyNotify)g_bytes_unref);
   blocks->free = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->holes = g_array_new(FALSE, FALSE, sizeof(guint64));
   blocks->leaving = g_array_new(FALSE, FALSE, sizeof(guint64));
@@ -139,6 +150,7 @@ void qfs_blocks_free(QfsBlocks *blocks) {
   g_array_unref(blocks->removed);
   g_array_unref(blocks->owners);
   g_hash_table_unref(blocks->shared);
+  g_hash_table_unref(blocks->copies);
   g_free(blocks->path);
   g_free(blocks);
 }
@@ -169,10 +181,25 @@ GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) 
   return NULL;
 }
 
-gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed) {
-  const QfsChunk *chunk = &placed->chunk;
+static gboolean are_bytes_of(const QfsPlaced *placed, GBytes *bytes) {
+  return bytes != NULL && g_bytes_get_size(bytes) == qfs_place_length(placed->place) &&
+         placed->checksum == qfs_chunk_checksum(&placed->chunk, bytes);
+}
+
+GBytes *qfs_blocks_read_placed(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed) {
+  GBytes *copy = g_hash_table_lookup(blocks->copies, &placed->place);
+  if (are_bytes_of(placed, copy) && !BROKEN(storage_copy_unused))
+    return g_bytes_ref(copy);
   g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, out_failed);
-  return bytes != NULL && placed->checksum == qfs_chunk_checksum(chunk, bytes);
+  return are_bytes_of(placed, bytes) ? g_steal_pointer(&bytes) : NULL;
+}
+
+void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
+  g_hash_table_insert(blocks->copies, g_memdup2(&place, sizeof place), bytes);
+}
+
+void qfs_blocks_forget_copies(QfsBlocks *blocks) {
+  g_hash_table_remove_all(blocks->copies);
 }
 
 /* Each block takes memory, and a length costs nothing to who writes it. Twice, for the file may
@@ -235,6 +262,7 @@ static gboolean write_at(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
   gconstpointer data = g_bytes_get_data(bytes, &len);
   g_assert(blocks->is_writer && len > 0 && len <= QFS_CHUNK_SIZE);
   blocks->is_synced = FALSE;
+  blocks->written_us = g_get_monotonic_time();
   if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, offset_of(place)) != SQLITE_OK)
     return FALSE;
   send_early(blocks, len);
@@ -242,10 +270,17 @@ static gboolean write_at(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
 }
 
 gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed) {
-  g_autoptr(GBytes) bytes = qfs_blocks_read(blocks, placed->place, NULL);
+  const guint64 block = qfs_place_block(placed->place);
+  g_autoptr(GBytes) bytes = qfs_blocks_read_placed(blocks, placed, NULL);
+  if (bytes == NULL || block > (guint64)blocks->owners->len + LOST_BLOCKS_MAX || !open_file(blocks))
+    return FALSE;
+  /* The end of the file was lost, too. The search finds the blocks that nobody names there. */
+  if (block >= blocks->owners->len && !BROKEN(storage_lost_end_is_free)) {
+    g_array_set_size(blocks->owners, (guint)block + 1);
+    blocks->is_searching = TRUE;
+  }
   qfs_blocks_found(blocks, &placed->chunk, placed->place);
-  return bytes != NULL &&
-         (BROKEN(storage_bytes_not_inherited) || write_at(blocks, placed->place, bytes));
+  return BROKEN(storage_bytes_not_inherited) || write_at(blocks, placed->place, bytes);
 }
 
 static guint64 take_slots(QfsBlocks *blocks, gsize len) {
@@ -397,8 +432,17 @@ static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
   return FALSE;
 }
 
+static gboolean are_free_ones_kept(const QfsBlocks *blocks) {
+  struct statvfs disk;
+  return blocks->free->len <= QFS_BLOCKS_KEPT ||
+         (g_get_monotonic_time() - blocks->written_us < REUSE_US &&
+          statvfs(blocks->path, &disk) == 0 &&
+          (guint64)blocks->free->len * QFS_CHUNK_SIZE <
+              (guint64)disk.f_bavail * disk.f_frsize / REUSE_PART);
+}
+
 void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all) {
-  if (blocks->fd < 0 || blocks->knows_no_holes || blocks->free->len <= (all ? 0 : QFS_BLOCKS_KEPT))
+  if (blocks->fd < 0 || blocks->knows_no_holes || (!all && are_free_ones_kept(blocks)))
     return;
   g_array_sort(blocks->free, falling);
   while (blocks->free->len > 0) { /* the lowest, and what lies behind it */

@@ -22,7 +22,8 @@
  *      rows, some in each idle time. Until then the file grows.
  *  B5. Free blocks give their space back to the disk, but for QFS_BLOCKS_KEPT: small records may
  *      need it. Where the file system can't take it back, they are space for chunks, whatever the
- *      disk has left.
+ *      disk has left. While chunks keep coming, free blocks wait for them, up to a 64th of the disk's
+ *      free space: to punch a hole and to fill it again costs more than the write.
  *  B6. A row that was damaged, or that somebody brought back, may name a block of another one. So a
  *      block is free only when the chunk goes that it was written for, as far as that is known.
  *  B7. Patches fill one shared block after another, so that the disk writes them in one piece. No
@@ -67,8 +68,12 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)
 /* NULL: the file is not there, ends before, or can't be read; with *out_failed (may be NULL) in the
  * last case. */
 GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed);
-/* Are the bytes there as they were written? *out_failed as above. */
-gboolean qfs_blocks_has(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed);
+/* The same of what the redo log names, verified: NULL also if they are not the bytes that were
+ * written. A copy stands in for them. */
+GBytes *qfs_blocks_read_placed(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed);
+/* The redo log has a copy of the bytes of `place` (redo.h R6). Takes `bytes`. */
+void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 place, GBytes *bytes);
+void qfs_blocks_forget_copies(QfsBlocks *blocks);
 
 /* From here on it is a writer's. FALSE: what is there can't be opened. *out_damage: `named` blocks
  * at least have to be there, and are not; else NULL. */
@@ -81,7 +86,7 @@ const char *qfs_blocks_objection(QfsBlocks *blocks);
 guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk);
 /* An entry that an earlier process left in the redo log names it: writes the bytes once more, for
  * what that process failed to sync may be in the kernel's cache only, as if it were on the disk.
- * FALSE: it can't be done. */
+ * Or a loss of power has left only their copy. FALSE: it can't be done. */
 gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed);
 /* The transaction that would have named it was not committed. */
 void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place);

@@ -25,6 +25,11 @@
 #define KIND_CHUNK 255
 /* An intent likewise: id, number of records that follow and are its own (0: it is removed). */
 #define KIND_INTENT 254
+/* A copy likewise: its place. Its bytes follow. */
+#define KIND_COPY 253
+/* R6. So many bytes of chunks a sync copies at most, and all syncs of one log. */
+#define SYNC_COPIES_MAX_BYTES (128u << 10)
+#define COPIES_MAX_BYTES (4u << 20)
 
 struct QfsRedo {
   char *path;
@@ -37,12 +42,15 @@ struct QfsRedo {
   gboolean is_synced; /* every entry is on stable storage */
   GByteArray *entry;  /* being built */
   QfsRecord *last;    /* R5: the last record before `at`; NULL: the next one leaves nothing out */
+  GArray *unsynced;   /* QfsPlaced of entries since the last sync */
+  gsize copies_bytes; /* of the entries of copies before `at` */
 };
 
 QfsRedo *qfs_redo_new(const char *dir) {
   QfsRedo *redo = g_new0(QfsRedo, 1);
   redo->path = g_build_filename(dir, "replica.db-redo", NULL);
   redo->entry = g_byte_array_new();
+  redo->unsynced = g_array_new(FALSE, FALSE, sizeof(QfsPlaced));
   return redo;
 }
 
@@ -56,6 +64,7 @@ void qfs_redo_free(QfsRedo *redo) {
     return;
   close_file(redo);
   g_byte_array_unref(redo->entry);
+  g_array_unref(redo->unsynced);
   qfs_record_unref(redo->last);
   g_free(redo->path);
   g_free(redo);
@@ -74,7 +83,8 @@ static gboolean open_file(QfsRedo *redo, gboolean writes) {
  * for ever. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
-  redo->at = 0;
+  redo->at = redo->copies_bytes = 0;
+  g_array_set_size(redo->unsynced, 0);
   if (!BROKEN(storage_tail_of_former_log))
     g_clear_pointer(&redo->last, qfs_record_unref);
   redo->chain = salt;
@@ -91,7 +101,7 @@ void qfs_redo_cut(QfsRedo *redo) {
 }
 
 gsize qfs_redo_size(const QfsRedo *redo) {
-  return redo->at;
+  return redo->at - redo->copies_bytes;
 }
 
 void qfs_redo_delete(QfsRedo *redo) {
@@ -318,21 +328,18 @@ static guint64 sum_of(const guint8 *entry, gsize len, guint64 chain) {
   return XXH3_64bits_withSeed(entry + HEAD_BYTES, len - HEAD_BYTES, chain ^ (guint64)len);
 }
 
-gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
-  gsize len = qfs_redo_entry_size(changes);
+/* Where the content of an entry of at most `len` bytes goes; NULL: none can be written. */
+static guint8 *begin_entry(QfsRedo *redo, gsize len) {
   if (redo->has_rest || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
       !open_file(redo, TRUE))
-    return FALSE;
+    return NULL;
   g_byte_array_set_size(redo->entry, (guint)len);
-  guint8 *out = redo->entry->data + HEAD_BYTES;
-  for (guint i = 0; i < changes->records->len; i++)
-    out = put_record(redo, out, changes->records->pdata[i]);
-  for (guint i = 0; i < changes->chunks->len; i++)
-    out = put_chunk(out, &g_array_index(changes->chunks, QfsPlaced, i));
-  for (guint i = 0; i < changes->intents->len; i++)
-    out = put_intent(redo, out, changes->intents->pdata[i]);
-  g_assert(out <= redo->entry->data + len);
-  len = (gsize)(out - redo->entry->data);
+  return redo->entry->data + HEAD_BYTES;
+}
+
+static gboolean write_entry(QfsRedo *redo, const guint8 *end) {
+  const gsize len = (gsize)(end - redo->entry->data);
+  g_assert(len <= redo->entry->len);
   const guint64 sum = sum_of(redo->entry->data, len, redo->chain);
   qfs_put_u64(qfs_put_u32(redo->entry->data, (guint32)(len - HEAD_BYTES)), sum);
   if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len,
@@ -345,6 +352,43 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   redo->at += len;
   redo->chain = sum;
   redo->is_synced = FALSE;
+  return TRUE;
+}
+
+gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
+  guint8 *out = begin_entry(redo, qfs_redo_entry_size(changes));
+  if (out == NULL)
+    return FALSE;
+  for (guint i = 0; i < changes->records->len; i++)
+    out = put_record(redo, out, changes->records->pdata[i]);
+  for (guint i = 0; i < changes->chunks->len; i++)
+    out = put_chunk(out, &g_array_index(changes->chunks, QfsPlaced, i));
+  for (guint i = 0; i < changes->intents->len; i++)
+    out = put_intent(redo, out, changes->intents->pdata[i]);
+  if (!write_entry(redo, out))
+    return FALSE;
+  g_array_append_vals(redo->unsynced, changes->chunks->data, changes->chunks->len);
+  return TRUE;
+}
+
+/* R6. FALSE: their blocks are to be synced. */
+static gboolean copy_unsynced(QfsRedo *redo, QfsBlocks *blocks) {
+  gsize len = HEAD_BYTES;
+  for (guint i = 0; i < redo->unsynced->len; i++)
+    len += FIXED_BYTES + qfs_place_length(g_array_index(redo->unsynced, QfsPlaced, i).place);
+  if (len > SYNC_COPIES_MAX_BYTES || redo->copies_bytes + len > COPIES_MAX_BYTES)
+    return FALSE;
+  guint8 *out = begin_entry(redo, len);
+  for (guint i = 0; out != NULL && i < redo->unsynced->len; i++) {
+    const QfsPlaced *placed = &g_array_index(redo->unsynced, QfsPlaced, i);
+    g_autoptr(GBytes) bytes = qfs_blocks_read_placed(blocks, placed, NULL);
+    out = bytes != NULL
+              ? put_bytes(put_fixed(out, (guint64[WIDE]){placed->place}, KIND_COPY), bytes)
+              : NULL;
+  }
+  if (out == NULL || !write_entry(redo, out))
+    return FALSE;
+  redo->copies_bytes += len;
   return TRUE;
 }
 
@@ -364,8 +408,12 @@ static void grow_ahead(QfsRedo *redo) {
 }
 
 /* The first sync of a file that SQLite's VFS opened to make it syncs its directory, too. */
-gboolean qfs_redo_sync(QfsRedo *redo) {
+gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   const int flags = SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY;
+  if (redo->unsynced->len > 0 && !copy_unsynced(redo, blocks) &&
+      !BROKEN(storage_neither_copied_nor_synced) && !qfs_blocks_sync(blocks))
+    return FALSE;
+  g_array_set_size(redo->unsynced, 0);
   if (redo->is_synced || redo->file == NULL)
     return redo->is_synced;
   grow_ahead(redo);
@@ -424,8 +472,8 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
     if (kind == KIND_CHUNK) {
       take_chunk(&from, out->chunks);
       const QfsPlaced *placed = &g_array_index(out->chunks, QfsPlaced, out->chunks->len - 1);
-      if (!qfs_blocks_has(source->blocks, placed, &source->failed) &&
-          !BROKEN(storage_entry_without_bytes))
+      g_autoptr(GBytes) bytes = qfs_blocks_read_placed(source->blocks, placed, &source->failed);
+      if (bytes == NULL && !BROKEN(storage_entry_without_bytes))
         return FALSE;
     } else if (kind == KIND_INTENT ? !take_intent(redo, &from, end, out->intents)
                                    : !take_record(redo, &from, end, out->records)) {
@@ -447,20 +495,47 @@ static gboolean take_entry(QfsRedo *redo, const guint8 *entry, gsize len, ChunkS
   return FALSE;
 }
 
+/* The length of the entry at `at`, whose sum is seeded with `chain`; 0: its sum is wrong. */
+static gsize entry_length(const guint8 *data, gsize size, gsize at, guint64 chain) {
+  if (size - at < HEAD_BYTES)
+    return 0;
+  const gsize len = (gsize)get_u32(data + at) + HEAD_BYTES;
+  return len > HEAD_BYTES && len <= MIN(size - at, ENTRY_MAX_BYTES) &&
+                 get_u64(data + at + 4) == sum_of(data + at, len, chain)
+             ? len
+             : 0;
+}
+
+/* R6. A copy stands behind the entry that needs it. */
+static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks *blocks) {
+  qfs_blocks_forget_copies(blocks);
+  for (gsize at = 0, len; (len = entry_length(data, size, at, chain)) > 0; at += len) {
+    const guint8 *from = data + at + HEAD_BYTES, *end = data + at + len;
+    while (kind_at(from, end) == KIND_COPY) {
+      const guint64 place = get_u64(from);
+      from += FIXED_BYTES;
+      const guint64 n = qfs_place_length(place);
+      if (n == 0 || n > MIN(QFS_CHUNK_SIZE, (gsize)(end - from)))
+        break;
+      qfs_blocks_keep_copy(blocks, place, take_bytes(&from, (guint32)n));
+    }
+    chain = get_u64(data + at + 4);
+  }
+}
+
 /* The entry at `at`; FALSE: there is none that counts. */
 static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkSource *source,
                            QfsChanges *out) {
-  if (size - redo->at < HEAD_BYTES)
-    return FALSE;
   const guint8 *entry = data + redo->at;
-  const gsize len = (gsize)get_u32(entry) + HEAD_BYTES;
-  if (len > MIN(size - redo->at, ENTRY_MAX_BYTES) || len == HEAD_BYTES)
+  const gsize len = entry_length(data, size, redo->at, redo->chain);
+  if (len == 0)
     return FALSE;
-  const guint64 sum = get_u64(entry + 4);
-  if (sum != sum_of(entry, len, redo->chain) || !take_entry(redo, entry, len, source, out))
+  if (kind_at(entry + HEAD_BYTES, entry + len) == KIND_COPY)
+    redo->copies_bytes += len;
+  else if (!take_entry(redo, entry, len, source, out))
     return FALSE;
   redo->at += len;
-  redo->chain = sum;
+  redo->chain = get_u64(entry + 4);
   redo->is_synced = FALSE;
   return TRUE;
 }
@@ -474,9 +549,11 @@ gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChange
     return FALSE;
   gsize size = 0;
   const guint8 *data = g_bytes_get_data(bytes, &size);
+  find_copies(data, size, salt, blocks);
   ChunkSource source = {blocks, FALSE};
   while (next_entry(redo, data, size, &source, changes)) {
   }
+  g_array_append_vals(redo->unsynced, changes->chunks->data, changes->chunks->len);
   set_last(redo, NULL); /* it may be of an entry that does not count */
   return !source.failed || BROKEN(storage_redo_ends_at_read_error);
 }

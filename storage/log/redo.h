@@ -7,7 +7,8 @@
  * big-endian:
  *   u32 length of what follows the sum, u64 sum, records (their fields in the order of QfsRecord,
  *   see redo.c), then, as records of kinds of their own, chunks without their bytes, which are in
- *   blocks (chunk_file.h), and intents, each before its records.
+ *   blocks (chunk_file.h), and intents, each before its records. An entry of *copies* has nothing
+ *   but places, each before the bytes that belong there.
  * The sum is XXH3 over the rest of the entry, seeded with the sum of the entry before, the first
  * one's with the *salt*.
  *
@@ -18,8 +19,8 @@
  *      from before them, as a loss of power may leave it.
  *  R2. Entries count up to the first whose sum is wrong, as frames do in SQLite's log: what a loss
  *      of power leaves is a beginning of what was appended to this very state of the file, or
- *      nothing. An entry whose chunks' bytes are not what they were is wrong, too: so nobody has to
- *      wait until they are on stable storage before it is written.
+ *      nothing. An entry whose chunks' bytes are not what they were, and have no copy, is wrong,
+ *      too: so nobody has to wait until they are on stable storage before it is written.
  *  R3. A failed append changes nothing: its place is the next one's.
  *  R4. What does not count never will: behind the last entry there are only zeros, which the file
  *      grows ahead by, or entries of another salt when the next one is appended. (An entry that was
@@ -27,6 +28,8 @@
  *      it.)
  *  R5. A record leaves out the tail of the record before it, if that is of its key and its own tail
  *      begins so. So chmod and an append log what they change, and not the value.
+ *  R6. A sync flushes the disk once if few bytes of chunks came since the last one: it logs copies
+ *      of them, and leaves their blocks unsynced. Loading hands the copies to the blocks.
  *
  * Goes through SQLite's default VFS, as the file itself does. Threading: one thread at a time.
  */
@@ -54,10 +57,10 @@ void qfs_redo_cut(QfsRedo *redo);
 void qfs_redo_restart(QfsRedo *redo, guint64 salt);
 /* One entry; makes the file when there is none. FALSE: it can't be written. */
 gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes);
-/* All entries are on stable storage. FALSE: unknown; what the file has of them on the disk may be
- * less than it shows. */
-gboolean qfs_redo_sync(QfsRedo *redo);
-/* Bytes of all entries since it was started anew. */
+/* All entries are on stable storage, with the bytes of their chunks. FALSE: unknown; what the files
+ * have of them on the disk may be less than they show. */
+gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks);
+/* Bytes of all entries since it was started anew, but for copies: those are 4 MiB at most. */
 gsize qfs_redo_size(const QfsRedo *redo);
 /* Deletes the file, which has nothing that counts. */
 void qfs_redo_delete(QfsRedo *redo);

@@ -233,8 +233,7 @@ static gboolean may_wait(const QfsWriteBuffer *self, gboolean durable) {
 /* F3, where the tables are synced. */
 static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
   self->is_promised |= qfs_redo_size(self->redo) > 0;
-  return !qfs_sqlite_replica_syncs() ||
-         (qfs_blocks_sync(qfs_buffer_blocks(self)) && qfs_redo_sync(self->redo)) ||
+  return !qfs_sqlite_replica_syncs() || qfs_redo_sync(self->redo, qfs_buffer_blocks(self)) ||
          qfs_connection_give_up(qfs_connection(self->tables), error,
                                 "the redo log can't be synced");
 }
@@ -628,6 +627,7 @@ static gboolean take_over(QfsWriteBuffer *self, GError **error) {
     if (!qfs_blocks_inherit(qfs_buffer_blocks(self), &g_array_index(left->chunks, QfsPlaced, i)))
       return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
                                       "the bytes of its chunks can't be written again");
+  qfs_blocks_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
   /* it may have been */
   self->is_promised = qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced);

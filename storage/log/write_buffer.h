@@ -19,7 +19,7 @@
  *  F4. Where the redo log can't be written, or the disk has little space, SQLite is.
  *
  * Chunks wait there, too: their bytes are in blocks from the start (chunk_file.h), and the log has
- * only where.
+ * only where. A sync may log copies of them (redo.h R6).
  *
  * A reader sees what is in the write buffer by record_get, record_list, numbered, chunk_get,
  * chunk_list, intent_get and intent_list; its scans (record_scan, tombstone_scan, record_walk,

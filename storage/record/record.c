@@ -11,6 +11,7 @@
 #include "storage/broken.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 /* Length of the run of '/' that `key` begins with. */
 static gsize leading_slashes(const char *key) {
@@ -258,4 +259,8 @@ gboolean qfs_name_is_valid(const char *name, gboolean *out_too_long) {
     *out_too_long = is_too_long;
   return !is_too_long && *name != '\0' && strchr(name, '/') == NULL && strcmp(name, ".") != 0 &&
          strcmp(name, "..") != 0;
+}
+
+guint32 qfs_setid_bits(guint32 mode) {
+  return mode & (S_ISUID | ((mode & S_IXGRP) ? S_ISGID : 0));
 }

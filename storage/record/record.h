@@ -239,4 +239,7 @@ gboolean qfs_name_is_valid(const char *name, gboolean *out_too_long);
 /* Placement hash of a key: XXH3 of its bytes, never 0. A past key has that of its living key. */
 guint64 qfs_key_hash(const char *key);
 
+/* The set-id bits of `mode` that a write or a chown takes away. */
+guint32 qfs_setid_bits(guint32 mode);
+
 G_END_DECLS

@@ -178,13 +178,17 @@ gboolean qfs_chunk_store_put_placed(QfsReplica *replica, const QfsPlaced *placed
   return put(connection, &placed->chunk, placed->checksum, placed->place, error);
 }
 
+static void fail_unreadable(QfsConnection *connection, GError **error) {
+  qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
+                           "the bytes of its chunks can't be read");
+}
+
 /* NULL: they are not to be had, with `error` if the disk failed. */
 static GBytes *read_place(QfsConnection *connection, guint64 place, GError **error) {
   gboolean failed = FALSE;
   GBytes *data = qfs_blocks_read(connection->blocks, place, &failed);
   if (failed)
-    qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error,
-                             "the bytes of its chunks can't be read");
+    fail_unreadable(connection, error);
   return data;
 }
 
@@ -206,13 +210,13 @@ QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *plac
                                       GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   g_autoptr(QfsChunk) chunk = qfs_chunk_copy(&placed->chunk);
-  g_autoptr(GError) local = NULL;
+  gboolean failed = FALSE;
 
-  chunk->data = read_place(connection, placed->place, &local);
-  if (local != NULL)
-    g_propagate_error(error, g_steal_pointer(&local));
-  else if (is_sum(chunk, placed->checksum))
+  chunk->data = qfs_blocks_read_placed(connection->blocks, placed, &failed);
+  if (chunk->data != NULL)
     return g_steal_pointer(&chunk);
+  if (failed)
+    fail_unreadable(connection, error);
   else
     fail_bad(connection, chunk, error);
   return NULL;

@@ -63,12 +63,12 @@ def uses_uring(peer):
 def run(given, stack):
     work = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumfs-clients-", dir=given.dir))
     ways = {}
-    for way, options in ("/dev/fuse", ""), ("io_uring", ",uring"):
-        pair = [kind(os.path.join(work, options[1:] or "default"), given.build, options) for kind in (peers.Quorumfs, Timed)]
+    for way, options in ("/dev/fuse", ",nouring"), ("io_uring", ",uring"):
+        pair = [kind(os.path.join(work, options[1:]), given.build, options) for kind in (peers.Quorumfs, Timed)]
         for peer in pair:
             stack.callback(peer.stop)
             peer.start()
-        if not options or uses_uring(pair[0]):
+        if way == "/dev/fuse" or uses_uring(pair[0]):
             ways[way] = pair
     rows, bounds = [], []
     for operation, size in ("get", 1024), ("put", 1024), ("put", 1000000):

@@ -10,7 +10,6 @@
 #
 # With OVER_ETCD=plain or tls the store is in three etcd members and an object store (etcd.sh), and is
 # mounted with the further options in OVER_ETCD_OPTIONS. OVER_ETCD=no-s3: long values are in etcd, too.
-# With OVER_URING=yes it is mounted with the option `uring`.
 #
 # Whatever happens, the exit trap ends the daemons started here, by process id, and unmounts; a
 # watchdog does the same when the test hangs in the mount.
@@ -165,7 +164,7 @@ mount_shared_disk() {
 # mount_store [OPTIONS]: mounts $store on $mnt, in the foreground of a process of ours; its pid: $daemon. A test that is not about
 # deadlines sets request_timeout_ms, so that a machine that stands still for seconds fails no request and no node.
 mount_store() {
-  local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=$request_timeout_ms}${1:+,$1}${OVER_URING:+,uring}
+  local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=$request_timeout_ms}${1:+,$1}
   ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|faults)//g' <<<"$options")
   : >"$work/out"
   "$QUORUMFS" mount -f -o "$options" "$mnt" >"$work/out" 2>>"$work/log" 9>&- &

@@ -48,6 +48,7 @@ changes = {
     "open for both with O_TRUNC": with_fd(os.O_RDWR | os.O_TRUNC, lambda fd: None),
     "fallocate": with_fd(os.O_RDWR, lambda fd: os.posix_fallocate(fd, 0, 100)),
     "chgrp": lambda: os.chown("f", -1, NOBODY),
+    "chown to nobody new": lambda: os.chown("f", -1, -1),
     "chmod": lambda: os.chmod("f", 0o6711),
     "utime": lambda: os.utime("f"),
     "read": with_fd(os.O_RDONLY, lambda fd: os.read(fd, 10)),
@@ -88,6 +89,33 @@ for uid in (NOBODY, 0):
         os.setxattr("f", "security.capability", CAPABILITY)
         error = as_user(uid, act)
         print(f"{uid} {name} with a capability again: {error} {has_capability()}")
+
+# Who is not its owner: by writing, and in no other way.
+STRANGER = 65533
+for name in ("write", "write, open for both", "truncate", "ftruncate", "fallocate", "chgrp", "chown to nobody new", "read"):
+    for mode in (0o4755, 0o6777):
+        make(mode, False)
+        as_user(STRANGER, changes[name])
+        print(f"a stranger: {name} {mode:o}: {stat.S_IMODE(os.stat('f').st_mode):o}")
+
+# The file gets its privileges between two writes of one descriptor.
+for uid in (NOBODY, 0):
+    make(0o755, False)
+    fd = os.open("f", os.O_RDWR)
+    as_user(uid, lambda: os.write(fd, b"x"))
+    os.chmod("f", 0o4755)
+    as_user(uid, lambda: os.write(fd, b"x"))
+    mode = stat.S_IMODE(os.stat("f").st_mode)
+    os.chmod("f", 0o755)
+    as_user(uid, lambda: os.write(fd, b"x"))
+    os.setxattr("f", "security.capability", CAPABILITY)
+    as_user(uid, lambda: os.write(fd, b"x"))
+    print(f"{uid} between writes: {mode:o} {has_capability()}")
+    os.chmod("f", 0o6755)
+    os.unlink("f")
+    os.fchown(fd, 1, 1)
+    print(f"chown without a name: {stat.S_IMODE(os.fstat(fd).st_mode):o}")
+    os.close(fd)
 END
   done
   diff "$work/plain.out" "$work/mnt.out" >"$work/differences"

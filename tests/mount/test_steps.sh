@@ -42,6 +42,11 @@ mount_store noatime,history=0 || exit 1
 passes "the value survives kill -9" cmp "$mnt/value" "$work/value"
 is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "and so do its mode, and appends"
 
+asked() { metric 'quorumfs_fuse_requests_total{operation="getxattr"}'; }
+before=$(asked)
+python3 -c 'import os, sys; file = os.open(sys.argv[1], os.O_RDWR); [os.pwrite(file, b"x", i) for i in range(500)]' "$mnt/log"
+passes "the kernel does not ask for capabilities before each write of a database" test $(($(asked) - before)) -lt 100
+
 cat >"$work/chown.py" <<'END'
 import os, sys, time
 file = os.open(sys.argv[1], os.O_WRONLY)

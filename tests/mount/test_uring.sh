@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
-# Goal: with the option `uring` a mount takes requests by io_uring where the kernel offers it, says so, and keeps its promises
-# although the queues of the processors have no common order. OVER_URING=yes runs the other mount tests so.
+# Goal: a mount takes requests by io_uring where the kernel offers it, says so, and keeps its promises
+# although the queues of the processors have no common order.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 way() { sed -n 's/^requests *//p' "$mnt/.quorumfs/status"; }
 
-OVER_URING= mount_store || exit 1
-has "$(cat "$mnt/.quorumfs/status.json")" '"transport" : "/dev/fuse"' "by default requests come by /dev/fuse"
+mount_store nouring || exit 1
+has "$(cat "$mnt/.quorumfs/status.json")" '"transport" : "/dev/fuse"' "with nouring requests come by /dev/fuse"
+is "$(way)" "by /dev/fuse: the mount has the option nouring" "status tells why"
 unmount_store
 
-mount_store uring || exit 1
+mount_store || exit 1
 if [ "$(cat /sys/module/fuse/parameters/enable_uring 2>/dev/null)" != Y ]; then
   is "$(way)" "by /dev/fuse: the kernel offers no io_uring" "status tells why there is no io_uring"
   skip "requests come by io_uring" "the kernel offers none"

@@ -329,6 +329,34 @@ static void test_shared_block(void) {
   disk_end(&disk);
 }
 
+static void assert_patch(Disk *disk, guint64 i) {
+  g_autoptr(QfsChunk) patch = NULL;
+  g_assert_true(
+      disk->replica->ops->chunk_get(disk->replica, (QfsObjectId){1, 1}, i, i, &patch, NULL, NULL));
+  g_assert_true(patch != NULL &&
+                ((const char *)g_bytes_get_data(patch->data, NULL))[4999] == (char)i);
+}
+
+static void test_copies(void) {
+  /* A sync of a few bytes flushes once, and a loss of power leaves only their copies in the log.
+   * Their blocks are taken afterwards, also where the end of the file is gone. */
+  for (guint64 seed = 1; seed <= DRAWS; seed++) {
+    Disk disk;
+    disk_begin(&disk, seed);
+    g_assert_true(put(&disk, "key", 1, TRUE));
+    for (guint64 i = 1; i <= 60; i++) {
+      const guint64 syncs = disk.volume->syncs;
+      put_patch(&disk, i);
+      g_assert_true(i > 10 || disk.volume->syncs == syncs + 1);
+      if (i % 20 == 0)
+        disk_lose_power(&disk);
+    }
+    for (guint64 i = 1; i <= 60; i++)
+      assert_patch(&disk, i);
+    disk_end(&disk);
+  }
+}
+
 static void test_unreadable_at_start(void) {
   /* One read fails while the log is loaded, each in turn. The replica then does not open, or it has
    * every write. */
@@ -338,7 +366,7 @@ static void test_unreadable_at_start(void) {
     Disk disk;
     disk_begin(&disk, 1);
     for (guint64 i = 1; i <= 3; i++)
-      g_assert_true(put_with_chunk(&disk, i, TRUE));
+      g_assert_true(put_with_chunk(&disk, i, i == 1)); /* a sync would copy the bytes */
     disk_kill(&disk);
     disk.volume->read_fail_in = n;
     disk.replica = qfs_sqlite_replica_open(disk.dir, 1, FALSE, FALSE, NULL);
@@ -357,6 +385,7 @@ static void test_unreadable_at_start(void) {
 void directed_storage_add(void) {
   g_test_add_func("/storage/a-shared-block-stays-during-the-search", test_shared_block);
   g_test_add_func("/storage/a-read-fails-at-the-start", test_unreadable_at_start);
+  g_test_add_func("/storage/one-flush-for-a-few-bytes", test_copies);
   g_test_add_func("/storage/power-takes-no-bytes", test_bytes);
   g_test_add_func("/storage/lost-chunk-beside-a-good-copy", test_lost_chunk);
   g_test_add_func("/storage/after-a-failed-sync", test_failed_sync);

@@ -39,6 +39,12 @@ int statvfs(const char *path, struct statvfs *out) {
   return result;
 }
 
+/* Instead of GLib's: it stands still. */
+static gint64 now_us = G_USEC_PER_SEC;
+gint64 g_get_monotonic_time(void) {
+  return now_us;
+}
+
 /* A disk that had plenty of room is looked at again a little later (write_buffer.c, PLENTY_MS). */
 static void set_left(guint64 left) {
   disk.left = left;
@@ -307,6 +313,28 @@ static void room_is_given_back(Fixture *fixture, gconstpointer data) {
     put_filled(fixture->replica, i, 1, 'b');
   g_assert_cmpuint(data_size(fixture), ==, 21 * SIZE);
   assert_filled(fixture->replica, 49, 1, 'b');
+}
+
+/* Holes are punched when the writing has ended, or the disk needs the room. */
+static void holes_wait_for_idle_time(Fixture *fixture, gconstpointer data) {
+  enum { N = QFS_BLOCKS_KEPT + 44 };
+  for (guint round = 1; round <= 2; round++) {
+    gboolean more;
+    set_left(G_GUINT64_CONSTANT(100) << 30);
+    for (guint i = 0; i < N; i++)
+      put_filled(fixture->replica, i, round, 'a');
+    begin(fixture->replica);
+    g_assert_true(fixture->replica->ops->object_drop(fixture->replica, OBJECT, N, &more, NULL));
+    commit(fixture->replica);
+    g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
+    g_assert_cmpuint(file_size(fixture, "replica.db-data", TRUE), >=, N * SIZE);
+    if (round == 1)
+      now_us += 2 * G_USEC_PER_SEC;
+    else
+      set_left(500u << 20);
+    g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, FALSE, NULL));
+    g_assert_cmpuint(file_size(fixture, "replica.db-data", TRUE), <, 3 * SIZE);
+  }
 }
 
 /* A replica that is closed takes no more than it holds, whatever was removed last. */
@@ -586,6 +614,7 @@ int main(int argc, char **argv) {
   ADD_BLOCKS("removed-chunk's-block-is-used-again-once-that-is-durable", blocks_are_used_again);
   ADD_BLOCKS("replaced-bytes-leave", replaced_bytes_leave);
   ADD_BLOCKS("room-is-given-back", room_is_given_back);
+  ADD_BLOCKS("holes-wait-for-idle-time", holes_wait_for_idle_time);
   ADD_BLOCKS("closed-replica-keeps-no-room", closed_replica_keeps_no_room);
   ADD_BLOCKS("cut-off-aside-keeps-bytes", cut_off_aside_keeps_bytes);
   ADD_BLOCKS("little-room-is-given-back", little_room_is_given_back);

@@ -134,13 +134,9 @@ static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
  * there may be all that hides an older one at a node that has not been swept, should the value
  * grow. */
 static void mark_needed(const QfsRecord *record, QfsChunk *const *rows, guint n, gboolean *needed) {
-  for (guint i = n; i-- > 0;) {
-    if (!qfs_record_owns(record, rows[i]->version))
-      continue;
-    needed[i] = TRUE;
-    if (!rows[i]->is_patch || BROKEN(patch_hides_rows_from_gc))
-      return;
-  }
+  gboolean is_covered = FALSE;
+  for (guint i = n; i-- > 0;)
+    needed[i] |= qfs_chunk_is_read_by(rows[i], record, &is_covered);
 }
 
 /* A loss of power may take a version and leave its past copy. Later versions then have a gap where

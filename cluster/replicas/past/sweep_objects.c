@@ -130,14 +130,11 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
   gboolean may_be_written = FALSE;
   for (guint k = 0; k < records->len; k++) {
     may_be_written |= !qfs_key_is_past(((const QfsRecord *)records->pdata[k])->key);
-    gboolean is_read = TRUE;
+    gboolean is_covered = FALSE;
     for (guint i = n; i-- > 0;) {
-      if (!qfs_record_owns(records->pdata[k], rows[i]->version))
-        continue;
-      needs[i].is_owned = TRUE;
-      if (is_read)
+      needs[i].is_owned |= qfs_record_owns(records->pdata[k], rows[i]->version);
+      if (qfs_chunk_is_read_by(rows[i], records->pdata[k], &is_covered))
         note_reader(&needs[i], records->pdata[k], rows[i]->index);
-      is_read = is_read && rows[i]->is_patch && !BROKEN(patch_hides_rows_from_sweep);
     }
   }
   for (guint i = 0; i < n; i++) {

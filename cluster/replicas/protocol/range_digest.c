@@ -151,6 +151,13 @@ gboolean qfs_chunk_same_group(const QfsChunk *a, const QfsChunk *b) {
   return qfs_object_equal(a->object, b->object) && a->index == b->index;
 }
 
+gboolean qfs_chunk_is_read_by(const QfsChunk *row, const QfsRecord *version, gboolean *is_covered) {
+  if (*is_covered || !qfs_record_owns(version, row->version))
+    return FALSE;
+  *is_covered = !row->is_patch || BROKEN(patch_hides_rows);
+  return TRUE;
+}
+
 guint qfs_chunks_whole_groups(GPtrArray *rows, gboolean more) {
   guint n = rows->len;
   if (!more || n == 0)

@@ -266,12 +266,9 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
       for (i = from + 1;
            i < to && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version);)
         i++;
-    for (gboolean is_read = TRUE; is_read && i > from; i--) {
+    for (gboolean is_covered = FALSE; i > from; i--) {
       Row *row = &g_array_index(s->rows, Row, i - 1);
-      if (!qfs_record_owns(record, row->name.version))
-        continue;
-      row->is_read = TRUE;
-      is_read = row->name.is_patch;
+      row->is_read |= qfs_chunk_is_read_by(&row->name, record, &is_covered);
     }
   }
   for (guint i = to; i > from; i--) {
