@@ -250,6 +250,38 @@ static void test_void_is_left(void) {
   hand_free(hand);
 }
 
+static void test_void_is_acknowledged(void) {
+  /* A start without nodes 2 and 4 gave the value a new number, so node 4's row counts as void. Then
+   * all nodes of that start are evicted. Node 2 begins, which has missed the value. */
+  Hand *hand = hand_new(5, 4);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3, 4));
+  g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(5));
+  hand_lose(hand, 2, HAND_TYPE(APPLY));
+  g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
+  hand_kill(hand);
+  hand_lose(hand, 2, 0);
+  hand->away = NODES(2, 4);
+  g_assert_true(hand_start(hand));
+  for (guint i = 2; i <= 4;
+       i += 2) /* they return to learn the next view, and catch up no further */
+    hand_lose(hand, i, HAND_TYPE(INTENTS) | HAND_TYPE(SCAN_RECORDS));
+  hand->away = 0;
+  hand_run(hand, HAND_SECOND);
+  hand_take_away(hand, 5);
+  hand_run(hand, HAND_SECOND / 10);
+  g_assert_cmpuint(hand_meta(hand, 2).view.in_sync, ==, NODES(1, 3));
+  hand_kill(hand);
+  for (guint i = 2; i <= 4; i += 2)
+    hand_lose(hand, i, 0);
+  hand->away = NODES(1, 3, 5);
+  g_assert_false(hand_start(hand));
+  hand_replace(hand, NODES(1, 3, 5));
+  hand_settle(hand, qfs_set_all(5));
+  hand_assert_value(hand, key, "new");
+  hand_free(hand);
+}
+
 static gboolean is_with_4(Hand *hand, gconstpointer unused) {
   return !hand_is_without(hand, GUINT_TO_POINTER(4));
 }
@@ -338,6 +370,8 @@ void directed_passed_add(void) {
   g_test_add_func("/passed/four-replicas-and-a-holder-is-left", test_holder_is_left);
   g_test_add_func("/passed/four-replicas-and-a-later-row-is-left", test_later_row_is_left);
   g_test_add_func("/passed/four-replicas-and-only-void-rows-are-left", test_void_is_left);
+  g_test_add_func("/passed/void-row-is-the-last-of-what-was-acknowledged",
+                  test_void_is_acknowledged);
   g_test_add_func("/passed/removal-of-a-directory", test_directory);
   g_test_add_func("/passed/removal-of-a-directory-in-the-same-life", test_directory_same_life);
   g_test_add_func("/passed/removal-of-a-directory-two-lives-later", test_directory_later);
