@@ -60,9 +60,10 @@ typedef struct {
   char *quarantine; /* why a damaged replica lies beside its present one; NULL: none does */
   char *dir;
   gboolean in_sync;
-  gboolean is_full;        /* its disk had no space for new values, at its last report */
-  gboolean is_nearly_full; /* ... none for long writes */
-  guint64 lag;             /* operations sent and not yet acknowledged */
+  gboolean is_full;          /* its disk had no space for new values, at its last report */
+  gboolean is_nearly_full;   /* ... none for long writes */
+  gboolean is_irreplaceable; /* the other disks lack the room to take its place */
+  guint64 lag;               /* operations sent and not yet acknowledged */
   /* keys of which it lacks the newest version, QFS_BEHIND_MAX at most; -1: it is not known */
   gint64 behind;
   guint64 answer_us, read_us; /* usual time of a request, and of a direct read */

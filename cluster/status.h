@@ -16,7 +16,7 @@ typedef enum {
   QFS_NO_QUORUM, /* refused before anything was sent: certainly not applied */
   QFS_UNKNOWN,   /* deadline passed or replicas disagree: may or may not have been applied */
   QFS_IO,        /* checksum or storage failure that no replica can repair */
-  QFS_NO_SPACE,  /* the disks of a majority are full; not applied */
+  QFS_NO_SPACE,  /* disks that are needed are full; not applied */
   QFS_NAME_TOO_LONG,
   QFS_TOO_BIG,
   QFS_OVERFLOW, /* no timestamp above the stored one exists */

@@ -58,6 +58,7 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
       qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));
   out->is_nearly_full = qfs_node_stats_are_nearly_full(
       &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
+  out->is_irreplaceable = !qfs_space_without(c, peer, 0);
   gboolean mute = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
   out->reason = g_strdup(mute ? silence(peer) : peer->reason);
   /* who looked into it deletes it */

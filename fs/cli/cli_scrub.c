@@ -31,14 +31,14 @@ static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
   const gboolean *json = data;
   g_autofree char *names = lost_text(status);
   g_autofree char *line =
-      *json
-          ? g_strdup_printf("{\"command\": \"%s\", \"bad_rows\": %" G_GINT64_FORMAT
-                            ", \"mended_rows\": %" G_GINT64_FORMAT
-                            ", \"lost_rows\": %" G_GINT64_FORMAT "}\n",
-                            run->command, bad, repaired, lost)
-          : g_strdup_printf("%" G_GINT64_FORMAT " damaged copies of files found, %" G_GINT64_FORMAT
-                            " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
-                            bad, repaired, lost, lost > 0 ? " " : "", names);
+      *json ? g_strdup_printf("{\"command\": \"%s\", \"bad_rows\": %" G_GINT64_FORMAT
+                              ", \"mended_rows\": %" G_GINT64_FORMAT
+                              ", \"lost_rows\": %" G_GINT64_FORMAT "}\n",
+                              run->command, bad, repaired, lost)
+            : g_strdup_printf("%" G_GINT64_FORMAT
+                              " damaged copies of files or chunks found, %" G_GINT64_FORMAT
+                              " mended, %" G_GINT64_FORMAT " without a good copy%s%s\n",
+                              bad, repaired, lost, lost > 0 ? " " : "", names);
   if (!cli_print(line))
     return CLI_FAILED;
   return lost == 0 ? CLI_OK : CLI_FAILED;

@@ -378,7 +378,8 @@ int cli_undelete(int argc, char **argv) {
   const GOptionEntry entries[] = {
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &u.at, "a snapshot, or a time: -1h, 2026-12-18T10:00:00Z",
        "WHEN"},
-      {"into", 0, 0, G_OPTION_ARG_FILENAME, &u.into, "bring it back into this directory", "DIR"},
+      {"into", 0, 0, G_OPTION_ARG_FILENAME, &u.into, "bring it back into this existing directory",
+       "DIR"},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &u.json, "print JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };

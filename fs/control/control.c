@@ -237,7 +237,8 @@ const char *qfs_control_explain(int error) {
   case EIO:
     return "no replica could do it";
   case ENOSPC:
-    return "the disks of a majority are full, or the store has the size that it was mounted with; "
+    return "disks are full that the store cannot do without, or the store has the size that it was "
+           "mounted with; "
            "nothing was changed";
   case EOVERFLOW:
     return "no timestamp is above the stored one";

@@ -317,7 +317,7 @@ char *control_scrub_text(const QfsEngineStatus *status, gboolean verify) {
     g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
     g_string_append_printf(out,
                            "last run %s (%s), %" G_GUINT64_FORMAT
-                           " damaged copies of files found, %" G_GUINT64_FORMAT
+                           " damaged copies of files or chunks found, %" G_GUINT64_FORMAT
                            " mended, %" G_GUINT64_FORMAT " without a good copy\n",
                            text != NULL ? text : "at an unknown time",
                            status->scrub_last_verified ? "scrub" : "repair", status->scrub_last_bad,

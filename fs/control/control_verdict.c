@@ -230,6 +230,16 @@ static Space space_of(const QfsEngineStatus *status) {
   return MAX(space_on_disks(status), space_in_size(status));
 }
 
+/* Such nodes that the store could do without, if the other disks had room for their files. It keeps
+ * them, and writes of their keys fail. */
+static QfsNodeSet nodes_in_the_way(const QfsEngineStatus *status, Space space) {
+  QfsNodeSet nodes = space_of(status) == SPACE_FOR_ALL ? nodes_with(status, space) : 0;
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
+    if (!status->node[__builtin_ctzll(rest)].is_irreplaceable)
+      nodes &= ~(rest & -rest);
+  return nodes;
+}
+
 /* Nodes that are there again without what only they may have had. */
 static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
   return status->quorum ? 0
@@ -273,9 +283,12 @@ static void append_shared(GString *out, QfsNodeSet nodes) {
   g_string_append_printf(out, "; %s share a disk, which must not fail", names);
 }
 
-static void append_tight(GString *out, QfsNodeSet nodes) {
-  g_autofree char *names = control_name_nodes(nodes);
+static void append_tight(GString *out, const QfsEngineStatus *status) {
+  g_autofree char *names = control_name_nodes(nodes_with(status, SPACE_FOR_SHORT_WRITES));
   g_string_append_printf(out, "; room runs out for %s", names);
+  if (nodes_in_the_way(status, SPACE_FOR_SHORT_WRITES) != 0)
+    g_string_append_printf(out, "; the other disks lack the room to take over, so some %s fail",
+                           nodes_in_the_way(status, NO_SPACE) != 0 ? "writes" : "long writes");
 }
 
 static void append_loss(GString *out, const QfsEngineStatus *status) {
@@ -316,14 +329,14 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
     g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1,
                            status->nodes_in_force);
-  else if (health == CONTROL_CANNOT_WRITE && !lacks_some(status))
+  else if (!status->quorum)
     g_string_append(out, "; the store is starting");
   else if (space_of(status) == SPACE_FOR_SHORT_WRITES)
     g_string_append_printf(out, "; %s, and long writes fail",
                            by_size ? "the values take nearly all of size="
                                    : "the disks are nearly full");
   else if (nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0)
-    append_tight(out, nodes_with(status, SPACE_FOR_SHORT_WRITES));
+    append_tight(out, status);
   else if (shared != 0)
     append_shared(out, shared);
   else if (!lacks_some(status))
@@ -500,7 +513,8 @@ ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *m
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
   const guint up = (guint)__builtin_popcountll(in_sync);
   ControlVerdict *verdict = g_new0(ControlVerdict, 1);
-  if (!status->quorum || lacks_some(status) || space_of(status) == NO_SPACE)
+  if (!status->quorum || lacks_some(status) || space_of(status) == NO_SPACE ||
+      nodes_in_the_way(status, NO_SPACE) != 0)
     verdict->health = CONTROL_CANNOT_WRITE;
   else if (up < members(status) || space_of(status) == SPACE_FOR_SHORT_WRITES ||
            status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||

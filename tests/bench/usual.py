@@ -109,15 +109,19 @@ def pgbench(given, place):
             run("pg_ctl -w -t 600 -m immediate stop")
 
 
-@contextlib.contextmanager
-def updates(given, place):
-    draw, pages, n = random.Random(1), 4 * given.files, 2 * given.files
-    with open(place + "/file", "wb", buffering=0) as file:
-        file.write(os.urandom(pages * PAGE))
-    with open(place + "/file", "r+b", buffering=0) as file:  # as a database opens it
-        os.fsync(file.fileno())
-        page = os.urandom(PAGE)
-        yield lambda: [os.pwrite(file.fileno(), page, draw.randrange(pages) * PAGE) for _ in range(n)], n
+def updates(first_name):
+    @contextlib.contextmanager
+    def task(given, place):
+        draw, pages, n = random.Random(1), 4 * given.files, 2 * given.files
+        with open(f"{place}/{first_name}", "wb", buffering=0) as file:
+            file.write(os.urandom(pages * PAGE))
+        if first_name != "file":
+            os.rename(f"{place}/{first_name}", f"{place}/file")
+        with open(f"{place}/file", "r+b", buffering=0) as file:  # as a database opens it
+            os.fsync(file.fileno())
+            page = os.urandom(PAGE)
+            yield lambda: [os.pwrite(file.fileno(), page, draw.randrange(pages) * PAGE) for _ in range(n)], n
+    return task
 
 
 def first_directory(given):
@@ -143,7 +147,8 @@ TASKS = [
     Task("sqlite-wal", "SQLite, WAL", "commit", database("wal"), 1.2),
     Task("sqlite-journal", "SQLite, rollback journal", "commit", database("delete"), 1.2),
     Task("pgbench", "pgbench, 4 clients", "transaction", pgbench, None),
-    Task("updates", "8 KiB updates in place", "update", updates, 3),
+    Task("updates", "8 KiB updates in place", "update", updates("file"), 3),
+    Task("updates-renamed", "... of a file that was renamed", "update", updates("new"), None),
 ]
 
 

@@ -73,5 +73,20 @@ rm "$work/disk2/ballast"
 passes "it returns when there is room" within 60 is_up 2
 passes "with all that was written" read_all_as "$work/long" "${long[@]}"
 unmount_store
+
+# Node 2 has some 30 MB, and the others are left 14 each: too little for a half of it.
+rm -rf "$work"/disk?/qfs/*
+store=$work/store3
+mount_store "nodes=3,history=0,node1=$work/disk1/qfs/a,node2=$work/disk2/qfs/b,node3=$work/disk3/qfs/c" || exit 1
+head -c 1000000 /dev/urandom >"$work/mega"
+for ((i = 0; i < 45; i++)); do cp "$work/mega" "$mnt/mega$i"; done
+within 60 is_settled
+for node in 1 3; do fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"; done
+tells_of_it() {
+  cat /dev/zero >>"$work/disk2/ballast" 2>/dev/null
+  [[ $("$QUORUMFS" status "$mnt") == "CANNOT WRITE: all 3 nodes are up; room runs out for node 2; the other disks lack the room"* ]]
+}
+passes "a full disk whose files fit nowhere else is kept, and status says that writes fail" within 60 tells_of_it
+unmount_store
 release_disks
 finish

@@ -102,11 +102,11 @@ static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   raw_sql(fixture, "PRAGMA user_version = 11");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT,
-                 "has schema version 11, and this program knows 14");
-  raw_sql(fixture, "PRAGMA user_version = 15");
-  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 15");
+                 "has schema version 11, and this program knows 15");
+  raw_sql(fixture, "PRAGMA user_version = 16");
+  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 16");
   g_autofree char *version = raw_text(fixture, "PRAGMA user_version");
-  g_assert_cmpstr(version, ==, "15");
+  g_assert_cmpstr(version, ==, "16");
 
   raw_sql(fixture, "PRAGMA user_version = 1; PRAGMA application_id = 77");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FOREIGN, "another program");

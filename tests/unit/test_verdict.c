@@ -287,6 +287,18 @@ static void test_all_full(void) {
   status->node[2].is_full = TRUE;
   assert_verdict(status, CONTROL_DEGRADED, "all 5 nodes are up; room runs out for node 3",
                  "delete keys, or make room on the disk of node 3");
+  status = healthy();
+  status->node[2].is_nearly_full = status->node[2].is_irreplaceable = TRUE;
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; room runs out for node 3; the other disks lack the room to "
+                 "take over, so some long writes fail",
+                 "delete keys, or make room on the disk of node 3");
+  status = healthy();
+  status->node[2].is_full = status->node[2].is_irreplaceable = TRUE;
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "all 5 nodes are up; room runs out for node 3; the other disks lack the room to "
+                 "take over, so some writes fail",
+                 "delete keys, or make room on the disk of node 3");
 }
 
 /* The option size= is no matter of disks: a store that is all of it has room again when something
