@@ -61,12 +61,25 @@ static gboolean is_same(const char *a, const char *b) {
                                first.st_dev == second.st_dev && first.st_ino == second.st_ino);
 }
 
+/* The copy would copy itself for ever. */
+static gboolean lies_in(const CopySide *target, const CopySide *source) {
+  if (target->store == NULL || source->mountpoint == NULL)
+    return FALSE;
+  g_autofree char *real = qfs_mountpoint_resolve(target->store);
+  g_autoptr(QfsMount) mount = cli_mount_of(real);
+  return mount != NULL && is_same(mount->path, source->mountpoint);
+}
+
 static int prepare(CopySide *source, CopySide *target, char **arguments) {
   int status = copy_side_examine(source, arguments[0]);
   if (status == CLI_OK)
     status = copy_side_examine(target, arguments[1]);
   if (status == CLI_OK && is_same(arguments[0], arguments[1])) {
     cli_fail(CLI_CODE_USAGE, "copy: source and target are the same store");
+    return CLI_USAGE;
+  }
+  if (status == CLI_OK && lies_in(target, source)) {
+    cli_fail(CLI_CODE_USAGE, "copy: %s lies in the source", target->store);
     return CLI_USAGE;
   }
   if (status == CLI_OK)

@@ -91,16 +91,21 @@ static void tell_users(const QfsMount *mount) {
 
 /* The daemon serves as long as any mount namespace has the mount. All mounts of etcd have one
  * source, so what is found may be a new one with the same device number. Then the daemon ends. */
-static gboolean tell_elsewhere(const QfsMount *mount, int pidfd) {
+static gboolean tell_elsewhere(const QfsMount *mount, int pidfd, int daemon_pid) {
   g_autofree char *there = NULL;
-  const int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
+  int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
   struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
   if (pid == 0 || (qfs_mount_is_etcd(mount) && poll(&daemon, 1, ETCD_ENDS_MS) > 0))
     return FALSE;
+  /* Nothing is to be written to the bare mountpoint. Its removal detaches what others have there. */
+  qfs_mountpoint_remove_marked(mount->path);
+  g_clear_pointer(&there, g_free);
+  if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)
+    return FALSE;
   g_autofree char *path = qfs_shell_word(there);
   cli_error("%s: unmounted here, but another mount namespace, that of process %d, still has it; "
-            "'nsenter -t %d -m umount %s' ends that",
-            mount->path, pid, pid, path);
+            "'nsenter -t %d -m umount %s' ends that, and so does 'kill %d'",
+            mount->path, pid, pid, path, daemon_pid);
   return TRUE;
 }
 
@@ -143,7 +148,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
     else
       cli_error("%s", error->message);
   } else if (pidfd >= 0 && !lazy &&
-             (tell_elsewhere(mount, pidfd) || !wait_for_end(pidfd, path, pid))) {
+             (tell_elsewhere(mount, pidfd, pid) || !wait_for_end(pidfd, path, pid))) {
     status = CLI_FAILED;
   }
   if (pidfd >= 0)

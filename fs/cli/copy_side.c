@@ -22,6 +22,7 @@ static int examine_options(CopySide *side, const char *list) {
   }
   g_autofree char *limits =
       options->engine.store != NULL ? qfs_remount_limits(options->engine.store) : g_strdup("");
+  side->store = g_strdup(options->engine.store);
   side->options = g_strconcat(limits, ",", list, NULL);
   return CLI_OK;
 }
@@ -89,6 +90,7 @@ void copy_side_clear(CopySide *side) {
   if (side->temporary != NULL)
     qfs_temporary_remove_mountpoint(side->temporary);
   g_free(side->options);
+  g_free(side->store);
   g_free(side->mountpoint);
   g_free(side->temporary);
 }

@@ -12,6 +12,7 @@ G_BEGIN_DECLS
 typedef struct {
   gboolean is_target;
   char *options;    /* of the store to mount; NULL: a mount was named */
+  char *store;      /* its directory; NULL: a mount was named, or etcd */
   char *mountpoint; /* NULL: not mounted yet */
   char *temporary;  /* the directory around our own mountpoint */
   pid_t daemon;     /* our own; 0: none */

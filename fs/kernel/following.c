@@ -162,7 +162,7 @@ static void follow_unlock(Followed *followed) {
   request->more = FALSE;
   if (followed->until_us == 0)
     followed->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
-  if (inode->key == NULL) {
+  if (inode->key == NULL || inode->pending) { /* what was never stored has not moved */
     finish_as_unlock(followed, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
   } else if (now_us > followed->until_us) {
     finish_as_unlock(followed, QFS_NO_QUORUM, NULL);

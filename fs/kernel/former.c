@@ -2,6 +2,7 @@
 #include "fs/kernel/former.h"
 #include "fs/kernel/names.h"
 #include "fs/kernel/paths.h"
+#include "fs/kernel/permits.h"
 #include "fs/kernel/readers_and_truncation.h"
 
 #define ATTEMPTS_MAX 8
@@ -112,6 +113,14 @@ static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode
   return TRUE;
 }
 
+/* O2. The kernel has checked the caller's rights to the former file only. */
+static gboolean may_follow_locked(const QfsCall *call, const QfsRecord *found) {
+  const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
+  return found->number == call->inode->record->number ||
+         (call->handle == NULL && (call->uid == 0 || call->uid == found->attr.uid) &&
+          qfs_permits(found, &caller, W_OK));
+}
+
 static void name_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
@@ -122,7 +131,7 @@ static void name_found(QfsCall *call, QfsRequest *request) {
   GSList *pins = NULL, *woken = NULL;
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
-  gboolean ok = S_ISREG(inode->mode) &&
+  gboolean ok = S_ISREG(inode->mode) && may_follow_locked(call, request->record) &&
                 (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
   if (ok) {
     woken = qfs_meeting_leave_locked(call);

@@ -12,7 +12,8 @@
  *   H2. A `replacing` handle's next WRITE is a REPLACE; later ones write in place. So is the first
  *       one of several that replace at the same time: the value is that of one of them. But who
  *       changes the file in place (appends, writes, truncates, allocates) after the truncation was
- *       published is not undone by it: then the handle writes in place, too.
+ *       published is not undone by it: then the handle writes in place, too. So does one
+ *       that appends, or begins behind offset 0, after its truncation was published.
  *   H3. Only read(2) by a `pinned` handle sees the pinned version; a page fill (a READ without lock
  *       owner: mmap, page cache) always gets the newest, so cached pages never hold an old version
  *       on purpose. Its first read(2) pins anew what who opens the file then would get; a later

@@ -464,6 +464,12 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   return request;
 }
 
+/* handle.h H2: its truncation is stored, and its write is no value of its own. */
+static gboolean adds_to_value_locked(const QfsCall *call) {
+  return !call->handle->owes && !call->handle->failed && !call->fi.writepage &&
+         (call->offset != 0 || (call->fi.flags & O_APPEND));
+}
+
 static void run_write(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -475,6 +481,8 @@ static void run_write(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     return;
   }
+  if (adds_to_value_locked(call))
+    handle->replacing = FALSE;
   /* what a mapping writes back is no `>` */
   const gboolean replaces = handle->replacing && !call->fi.writepage;
   const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;

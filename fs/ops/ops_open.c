@@ -274,7 +274,8 @@ static void run_open(QfsCall *call) {
     return;
   }
   const QfsPublish publish = truncates ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION;
-  if (qfs_call_settle_first_unlock(call, inode, access == O_RDWR ? publish : QFS_PUBLISH_NOTHING))
+  const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
+  if (qfs_call_settle_first_unlock(call, inode, is_both ? publish : QFS_PUBLISH_NOTHING))
     return;
   /* the answer to CREATE tells the size */
   if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) {
@@ -294,10 +295,10 @@ static void run_open(QfsCall *call) {
     qfs_call_reply_errno(call, ESTALE);
   } else if (access == O_WRONLY) {
     open_writer_unlock(call);
-  } else if (access == O_RDONLY && !truncates) {
-    open_reader_unlock(call);
-  } else {
+  } else if (is_both) {
     open_both_unlock(call);
+  } else {
+    open_reader_unlock(call);
   }
 }
 

@@ -122,6 +122,7 @@ is "$(copy "$a" "$b" | sed -n 's/: left out: the target has deleted it later//p'
 
 # ---- refusals ----
 fails_with 2 "the same store" "a store is not copied to itself" "$QUORUMFS" copy "$a" "$a/."
+fails_with 2 "lies in the source" "nor into itself" "$QUORUMFS" copy "$a" "store=$a/inner/store"
 fails_with 2 "name the mountpoint" "nor a part of one" "$QUORUMFS" copy "$a/wide" "$b"
 fails_with 2 "write store=$c" "a bare mountpoint becomes no store" "$QUORUMFS" copy "$a" "$c"
 fails_with 2 "there is none" "the source has to exist" "$QUORUMFS" copy "store=$work/none" "store=$work/new"

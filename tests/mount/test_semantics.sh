@@ -514,6 +514,25 @@ def for_both():
         os.close(fd)
     point(got == [0, b""] * 3, "O_TRUNC with O_RDWR empties the file for all at once", got)
 
+    got = []
+    for n, flags in enumerate(a | t | c for a in range(4) for t in (0, os.O_TRUNC) for c in (0, os.O_CREAT)):
+        first = os.open(f"unwritten{n}", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+        os.close(os.open(f"unwritten{n}", flags))
+        os.write(first, b"new")
+        os.close(first)
+        got.append(read(f"unwritten{n}"))
+    point(got == [b"new"] * 16, "a file that `>` has just made can be opened in every way", got)
+
+    got = []
+    for flag, offset in (0, 4), (os.O_APPEND, 0), (0, 0):
+        a, b = (os.open("twice", os.O_WRONLY | os.O_CREAT | os.O_TRUNC | flag) for _ in range(2))
+        os.pwrite(a, b"AAAA", 0)
+        os.pwrite(b, b"BB", offset)
+        os.close(a)
+        os.close(b)
+        got.append(read("twice"))
+    point(got == [b"AAAABB", b"AAAABB", b"BB"], "of two that empty a file the second replaces the value only from its beginning", got)
+
 
 def emptied():
     """The times of a file between `>` and the first write, and after a close without one."""

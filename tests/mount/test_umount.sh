@@ -82,6 +82,15 @@ if [ "$(id -u)" -eq 0 ] && unshare -m true 2>/dev/null; then
   passes "and what it recommends ends the daemon" within 60 dead "$daemon"
   kill "$worker"
   wait "$worker" 2>/dev/null
+
+  "$QUORUMFS" mount -c --remove -o "store=$store" "$work/made" >/dev/null
+  unshare -m --propagation private sleep 1000 &
+  worker=$!
+  within 60 is_apart
+  passes "umount of a mount with --remove ends its copies in other namespaces" "$QUORUMFS" umount "$work/made"
+  passes "and leaves no bare mountpoint" test ! -e "$work/made"
+  kill "$worker"
+  wait "$worker" 2>/dev/null
 else
   skip "umount names another mount namespace that has the mount" "no mount namespace can be made here"
   unmount_store
