@@ -27,6 +27,18 @@ fails_with 1 "Permission denied" "nor writes" "${as_user[@]}" bash -c "echo x > 
 passes "but does in a directory for all" "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
 is "$(stat -c %u:%g "$mnt/tmp/own")" 65534:65534 "as the owner"
 fails_with 1 "Operation not permitted" "chown needs root" "${as_user[@]}" chown 0 "$mnt/tmp/own"
+# The user keeps a descriptor of a file of his own, and root makes a file of that name.
+for way in delete put; do
+  rm -f "$mnt/tmp/name"
+  "${as_user[@]}" touch "$mnt/tmp/name"
+  exec 7>>"$mnt/tmp/name"
+  if [ $way = put ]; then "$QUORUMFS" put "$mnt/tmp/name" x && rm "$mnt/tmp/name"; else "$QUORUMFS" delete "$mnt/tmp/name"; fi >/dev/null
+  (umask 077 && echo secret >"$mnt/tmp/name")
+  "${as_user[@]}" bash -c 'echo evil >&7' 2>/dev/null
+  exec 7>&-
+  is "$(cat "$mnt/tmp/name")" secret "after $way a descriptor does not write into the next file of its name"
+done
+rm "$mnt/tmp/name"
 fails_with 1 "Permission denied" "put does not go around permissions" "${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x
 fails_with 1 "Permission denied" "nor for a new key" "${as_user[@]}" "$QUORUMFS" put "$mnt/new" x
 fails_with 1 "Permission denied" "nor does delete" "${as_user[@]}" "$QUORUMFS" delete "$mnt/shared"

@@ -97,7 +97,38 @@ static void test_removal_under_way(void) {
   hand_free(hand);
 }
 
+/* Only the last `left` nodes survive. A long value was renamed from the others to them. */
+static void check_renamed_value(guint nodes, guint replicas, guint left) {
+  Hand *hand = hand_new(nodes, replicas);
+  const QfsNodeSet all = qfs_set_all(nodes), lost = qfs_set_all(nodes - left),
+                   last = all & ~qfs_set_all(nodes - replicas);
+  g_autofree char *from = hand_key(hand, "from", qfs_set_all(replicas)),
+                  *to = hand_key(hand, "to", last), *kept = hand_key(hand, "kept", last),
+                  *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+  g_assert_cmpint(hand_put(hand, from, value), ==, QFS_OK);
+  g_assert_cmpint(hand_put(hand, kept, value), ==, QFS_OK);
+  g_assert_cmpint(hand_rename(hand, from, to), ==, QFS_OK);
+  hand_settle(hand, all);
+  hand_kill(hand);
+  hand->away = lost;
+  g_assert_false(hand_start(hand));
+  hand_replace(hand, lost);
+  hand_settle(hand, all);
+  hand_assert_value(hand, to, NULL);
+  hand_assert_value(hand, kept, value);
+  g_assert_cmpint(hand_put(hand, to, "new"), ==, QFS_OK);
+  hand_free(hand);
+}
+
+static void test_renamed_value(void) {
+  for (guint nodes = 3; nodes <= 7; nodes++)
+    for (guint replicas = 1; replicas < nodes; replicas++)
+      for (guint left = 1; left <= MIN(nodes - replicas, nodes / 2); left++)
+        check_renamed_value(nodes, replicas, left);
+}
+
 void directed_orphans_add(void) {
+  g_test_add_func("/orphans/a-value-without-chunks-goes-however-few-are-left", test_renamed_value);
   g_test_add_func("/orphans/lost-directories-are-made-anew", test_lost);
   g_test_add_func("/orphans/deleted-ones-stay-deleted", test_deleted);
   g_test_add_func("/orphans/none-is-made-during-its-removal", test_removal_under_way);

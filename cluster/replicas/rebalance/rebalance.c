@@ -147,7 +147,15 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
   return TRUE;
 }
 
-/* Of a key that lost all holders nobody is asked: the tombstone goes the way of the version. */
+/* An ordinary removal needs holders of the key, and a write quorum. The evicted nodes would make one,
+ * but they return only after this move. */
+static gboolean is_removable(const QfsCoordinator *c, guint64 hash) {
+  return !qfs_is_lost(c, hash) &&
+         (qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c)) ||
+          BROKEN(lost_value_awaits_quorum));
+}
+
+/* Else nobody is asked: the tombstone goes the way of the version. */
 static QfsRecord *what_to_give(QfsCoordinator *c, QfsRecord *record) {
   if (!is_lost_value(c, record))
     return qfs_record_ref(record);
@@ -220,7 +228,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
     if (chunk != NULL && qfs_is_lost(c, hash))
       continue; /* it may be a part of a whole that is lost */
     gboolean own = record != NULL && is_lost_value(c, record);
-    if (own && !qfs_is_lost(c, hash)) {
+    if (own && is_removable(c, hash)) {
       g_ptr_array_add(lost, qfs_record_ref(record));
       continue;
     }
