@@ -27,7 +27,9 @@
 #define HANG_UP_US G_USEC_PER_SEC
 /* Before the payload, for the headers. */
 #define HEAD_ROOM 4096
-#define RING_FLAGS (IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN)
+/* Not DEFER_TASKRUN. A request for a killed thread would wait until its ring is closed, and the
+ * unmount with it. A thread that a disk keeps leaves all rings open. */
+#define RING_FLAGS (IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_COOP_TASKRUN)
 #define RING_SIZE 4
 
 /* ---- protocol 7.42, which the headers of Debian 12 lack ---- */
