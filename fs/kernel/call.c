@@ -273,7 +273,7 @@ void qfs_call_end(QfsCall *call) {
   if (call->pin != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, g_steal_pointer(&call->pin)));
   qfs_dir_handle_unref(fs, call->dir_handle);
-  if (call->inode != NULL || call->dir != NULL) {
+  if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
     g_mutex_lock(&fs->lock);
     GSList *woken = qfs_call_let_go_locked(call);
     if (call->cuts)

@@ -31,15 +31,21 @@ void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
   g_assert(inode->blocked > 0);
   if (inode->kept != NULL || inode->record == NULL || qfs_object_is_none(inode->record->object))
     return;
-  inode->kept = qfs_record_ref(inode->record);
-  const QfsObjectId object = inode->kept->object;
+  QfsRecord *kept = qfs_record_ref(inode->record);
   g_mutex_unlock(&fs->lock);
-  qfs_engine_pin(fs->engine, object);
+  qfs_engine_pin(fs->engine, kept->object);
+  g_mutex_lock(&fs->lock);
+  if (inode->kept == NULL) { /* only now: a FORGET would have dropped the pin before it was made */
+    inode->kept = kept;
+    return;
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, g_slist_prepend(NULL, kept));
   g_mutex_lock(&fs->lock);
 }
 
 GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last) {
-  if (inode->key != NULL)
+  if (inode->key != NULL || inode->nlookup == 0) /* then no FORGET will come */
     return qfs_former_end_locked(inode);
   if (last == NULL)
     return NULL;

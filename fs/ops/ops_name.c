@@ -292,6 +292,8 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
     return 0;
   if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
     return ESTALE; /* the kernel names what it looked up */
+  if (*target == NULL && !fs->is_shared && (call->flags & QFS_RENAME_EXCHANGE))
+    return ESTALE; /* `quorumfs put` has replaced it since */
   if (*target == *source)
     return 0;
   if (*target != NULL && !fs->is_shared && (call->flags & QFS_RENAME_NOREPLACE))

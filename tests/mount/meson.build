@@ -87,6 +87,7 @@ mount_tests = {
   'concurrency': 300,
   'tools': 300,
   'one_key': 300,
+  'any_calls': 400,
   'crossing': 900,
   'listing': 1200,
   'listing_again': 300,

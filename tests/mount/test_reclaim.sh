@@ -75,4 +75,9 @@ is "$(for life in 1 2 3; do dd if="$mnt/5" bs=65536 skip="$life" count=1 status=
   "1 2 3 " "changes of several lives are there"
 passes "gc runs once more" within 60 "$QUORUMFS" gc "$mnt"
 within 60 chunks_are "$live" && ok "and nothing else is" || not_ok "and nothing else is" "$(chunks), not $live"
+
+# The kernel has not looked these names up since the mount.
+"$QUORUMFS" delete "$mnt/1" >/dev/null && "$QUORUMFS" put "$mnt/2" short >/dev/null
+live=$((3 * 16 * 3))
+within 60 chunks_are "$live" && ok "put and delete give the old values' room back" || not_ok "room after put and delete" "$(chunks), not $live"
 finish

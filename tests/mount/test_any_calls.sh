@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# Goal: no order of calls, among them `quorumfs put` and `delete`, ends the daemon, hangs, or gives an error that no race explains.
+# ANY_SECONDS=600: so long (15).
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=30000
+seconds=${ANY_SECONDS:-15} seed=${SEED:-$RANDOM}
+mount_store || exit 1
+diag "seed $seed"
+
+limited $((seconds + 200)) python3 "$(dirname "$0")/any_calls.py" "$mnt" "$seconds" "$seed" >"$work/result" 2>&1
+is $? 0 "$(tail -n 1 "$work/result") calls were answered"
+is "$(head -n -1 "$work/result")" "" "with no error but those of races"
+is "$(ls -lR "$mnt" 2>&1 >/dev/null)" "" "and all that is left can be listed"
+finish
