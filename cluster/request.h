@@ -113,6 +113,7 @@ enum {
    * qfs_engine_discard, or becomes the value by a WRITE with REPLACE|STAGED. Offsets must be
    * ascending multiples of QFS_CHUNK_SIZE. Gaps between pieces are holes, for IMPORT only. */
   QFS_WRITE_STAGE = 1 << 9,
+  QFS_WRITE_OWN = 1 << 10, /* a file that exists, and is not of `attr.uid`: QFS_DENIED */
   /* Of a value that exists, without `data`: the `length` bytes at `offset` become zeros, and
    * whatever chunk holds no others takes no space any more. */
   QFS_WRITE_ZERO = 1 << 11,

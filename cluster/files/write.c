@@ -88,6 +88,8 @@ static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
 static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean exists = qfs_record_exists(base);
+  if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->attr.uid)
+    return qfs_txn_refuse(txn, QFS_DENIED);
   if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !BROKEN(exclusive_ignored))
     return leave_as_it_is(txn, base, QFS_EXISTS);
   if (exists && !qfs_is_meant(request, base))

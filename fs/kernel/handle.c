@@ -291,6 +291,15 @@ static gboolean keeps_setid_locked(const QfsInode *inode) {
   return TRUE;
 }
 
+void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write) {
+  /* The kernel took the file for a new one, and checked nothing. `quorumfs put` may have made it.
+   * For a shared store see following.c. */
+  write->flags |= QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_shared ? QFS_WRITE_OWN : 0);
+  write->number = inode->st_ino;
+  write->attr = inode->attr;
+  write->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
+}
+
 static void publication_submit_unlock(Publication *pub) {
   QfsFs *fs = pub->fs;
   QfsInode *inode = pub->inode;
@@ -306,10 +315,8 @@ static void publication_submit_unlock(Publication *pub) {
   if (keeps_setid_locked(inode))
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (inode->pending) {
-    request->flags |= QFS_WRITE_CREATE | QFS_WRITE_EXCLUSIVE;
-    request->number = inode->st_ino;
-    request->attr = inode->attr;
-    request->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
+    request->flags |= QFS_WRITE_EXCLUSIVE;
+    qfs_creation_describe_locked(fs, inode, request);
   } else if (inode->record != NULL && (!fs->is_shared || inode->mutations > 0)) {
     /* Not against other hosts: one that keeps appending would keep the truncation out. */
     request->flags |= QFS_WRITE_IF_TIMESTAMP;

@@ -128,6 +128,8 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode);
  * nothing). */
 void qfs_handle_remove_orphan(QfsFs *fs, char *key);
 
+/* Makes `write` the one that creates the pending `inode`. */
+void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write);
 /* Created files that nobody has written to for QFS_CREATION_US are published empty: lock files, and
  * others that stay so. */
 void qfs_creation_publish_later_locked(QfsFs *fs);

@@ -450,12 +450,8 @@ static QfsRequest *write_request_locked(QfsCall *call) {
     request->flags |= QFS_WRITE_KEEP_SIZE; /* pages.h P5 */
   else if (handle->replacing || qfs_inode_owes_locked(inode))
     request->flags |= QFS_WRITE_REPLACE; /* the truncation is part of the put */
-  if (inode->pending) {
-    request->flags |= QFS_WRITE_CREATE;
-    request->number = inode->st_ino;
-    request->attr = inode->attr;
-    request->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
-  }
+  if (inode->pending)
+    qfs_creation_describe_locked(call->fs, inode, request);
   if (call->fi.writepage || call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (handle->flags & (O_SYNC | O_DSYNC))

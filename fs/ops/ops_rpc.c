@@ -60,7 +60,7 @@ static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
   }
   if (inode == NULL || !S_ISREG(inode->mode))
     return FALSE;
-  if ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_NOTHING) ||
+  if ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
                           qfs_former_get_first_unlock(call, inode))) ||
       qfs_call_hold_unlock(call, inode, NULL))
     return TRUE;
@@ -147,11 +147,14 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   if (fs->is_shared) {
     pins = changed_shared_locked(fs, key, request);
   } else if (inode != NULL && inode->pending) {
-    /* no page of it is cached: it goes on as what was published */
+    /* No page of it is cached. It goes on as what was put, unless that is somebody else's. */
     qfs_notify_attr(fs->notify, inode->ino);
     qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
+    if (request == NULL || !qfs_record_exists(request->record) ||
+        request->record->attr.uid != inode->attr.uid)
+      qfs_inode_unname_locked(fs, inode, NULL);
   } else if (inode != NULL && was_linked(inode, request)) {
     qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
     inode->known = QFS_KNOWN_NOTHING;

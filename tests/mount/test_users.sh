@@ -39,6 +39,18 @@ for way in delete put; do
   is "$(cat "$mnt/tmp/name")" secret "after $way a descriptor does not write into the next file of its name"
 done
 rm "$mnt/tmp/name"
+# Root puts a name that the user has just made, and has not written yet. Who may write to the file then is its owner.
+mkfifo -m 666 "$work/go"
+for i in 1 2 3 4 5; do
+  "${as_user[@]}" bash -c "exec 7>'$mnt/tmp/made'; echo >'$work/go'; read -r <'$work/go'; echo mine >&7" &
+  read -r <"$work/go"
+  "$QUORUMFS" put "$mnt/tmp/made" secret >/dev/null
+  echo >"$work/go"
+  wait $!
+  stat -c %u "$mnt/tmp/made"
+  rm "$mnt/tmp/made"
+done >"$work/owners"
+is "$(sort -u "$work/owners")" 65534 "a put over a file that a user has just made leaves it his"
 fails_with 1 "Permission denied" "put does not go around permissions" "${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x
 fails_with 1 "Permission denied" "nor for a new key" "${as_user[@]}" "$QUORUMFS" put "$mnt/new" x
 fails_with 1 "Permission denied" "nor does delete" "${as_user[@]}" "$QUORUMFS" delete "$mnt/shared"

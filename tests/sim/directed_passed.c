@@ -282,6 +282,30 @@ static void test_void_is_acknowledged(void) {
   hand_free(hand);
 }
 
+static void restart(Hand *hand, QfsNodeSet away) {
+  hand_kill(hand);
+  hand->away = away;
+  g_assert_true(hand_start(hand));
+  hand_settle(hand, qfs_set_all(hand->nodes) & ~away);
+}
+
+static void test_older_copy(void) {
+  /* Node 3 has missed a value, node 2 is put back to an older copy, and node 1 is away. */
+  Hand *hand = hand_new(3, 3);
+  mem_disk_keep_copy(hand->node[2].disk);
+  restart(hand, 0);
+  restart(hand, NODES(3));
+  g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
+  hand_settle(hand, NODES(1, 2));
+  hand_kill(hand);
+  g_assert_true(mem_disk_restore_copy(hand->node[2].disk));
+  hand->away = NODES(1);
+  g_assert_false(hand_start(hand));
+  restart(hand, 0);
+  hand_assert_value(hand, "key", "value");
+  hand_free(hand);
+}
+
 static gboolean is_with_4(Hand *hand, gconstpointer unused) {
   return !hand_is_without(hand, GUINT_TO_POINTER(4));
 }
@@ -372,6 +396,7 @@ void directed_passed_add(void) {
   g_test_add_func("/passed/four-replicas-and-only-void-rows-are-left", test_void_is_left);
   g_test_add_func("/passed/void-row-is-the-last-of-what-was-acknowledged",
                   test_void_is_acknowledged);
+  g_test_add_func("/passed/older-copy-beside-a-straggler", test_older_copy);
   g_test_add_func("/passed/removal-of-a-directory", test_directory);
   g_test_add_func("/passed/removal-of-a-directory-in-the-same-life", test_directory_same_life);
   g_test_add_func("/passed/removal-of-a-directory-two-lives-later", test_directory_later);

@@ -15,6 +15,7 @@ typedef struct {
   gint64 taken_us;
   guint n_ops;      /* that had begun by then */
   SimFloor *floors; /* of every key, by then */
+  guint n_keys;
   GHashTable
       *seen;  /* key -> what it was; directory and '/' -> its names. Looked up, never walked */
   char *name; /* it was acknowledged as this snapshot, and nobody has asked for its end */
@@ -32,7 +33,7 @@ struct SimPast {
 
 static void moment_free(gpointer data) {
   Moment *moment = data;
-  for (SimFloor *floor = moment->floors; floor->invoke_us != G_MININT64; floor++)
+  for (SimFloor *floor = moment->floors; floor < moment->floors + moment->n_keys; floor++)
     qfs_record_unref(floor->record);
   g_free(moment->floors);
   g_hash_table_unref(moment->seen);
@@ -76,7 +77,8 @@ static void note_moment(Sim *sim, guint64 position) {
   *moment = (Moment){.position = position,
                      .taken_us = sim->now_us,
                      .n_ops = sim->history->ops->len,
-                     .floors = g_new(SimFloor, keys->len + 1),
+                     .floors = g_new(SimFloor, keys->len),
+                     .n_keys = keys->len,
                      .seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free)};
   for (guint i = 0; i < keys->len; i++) {
     const SimKey *key = keys->pdata[i];
@@ -84,7 +86,6 @@ static void note_moment(Sim *sim, guint64 position) {
     moment->floors[i] =
         (SimFloor){is_known ? qfs_record_ref(key->floor) : NULL, key->floor_invoke_us};
   }
-  moment->floors[keys->len].invoke_us = G_MININT64;
   g_ptr_array_add(sim->past->moments, moment);
   SIM_TRACE(sim, "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " is taken",
             QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
@@ -125,8 +126,13 @@ static char *describe(const QfsRecord *record) {
                          record->timestamp, sim_op_of_ns(record->attr.ctime_ns), record->attr.size);
 }
 
+static const SimFloor *floor_of(const Moment *moment, const SimKey *key) {
+  static const SimFloor of_later_key = {NULL, 0};
+  return key->index < moment->n_keys ? &moment->floors[key->index] : &of_later_key;
+}
+
 static gboolean may_be_absent(const Moment *moment, const SimKey *key) {
-  const SimFloor *floor = &moment->floors[key->index];
+  const SimFloor *floor = floor_of(moment, key);
   for (guint i = 0; i < key->ops->len; i++) {
     const SimOp *op = key->ops->pdata[i];
     if (op->id <= moment->n_ops && sim_op_removes(op, key) && sim_op_possible(op) &&
@@ -138,7 +144,7 @@ static gboolean may_be_absent(const Moment *moment, const SimKey *key) {
 
 /* `data` NULL: it was not read. */
 static void check_version(Sim *sim, Moment *moment, SimKey *key, QfsRecord *record, GBytes *data) {
-  const SimFloor *floor = &moment->floors[key->index];
+  const SimFloor *floor = floor_of(moment, key);
   check_as_before(sim, moment, key->name, describe(record));
   if (record == NULL) {
     SIM_CHECK(sim, may_be_absent(moment, key), MOMENT_FORMAT " lacks %s, known @%" G_GUINT64_FORMAT,

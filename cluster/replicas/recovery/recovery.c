@@ -107,6 +107,19 @@ static gboolean choose_new_store(QfsCoordinator *c) {
   return TRUE;
 }
 
+/* An older copy may have forgotten a newer view, which only the silent nodes still know. So it is no
+ * part of a majority while some are silent. */
+static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
+                                       QfsNodeSet remember) {
+  const guint nodes = MIN(MAX(view->nodes, view->former_nodes), c->n_peers);
+  if ((qfs_set_all(nodes) & ~remember) == 0 || BROKEN(older_copy_makes_majority))
+    return remember;
+  for (guint i = 1; i <= nodes; i++)
+    if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1])
+      remember &= ~QFS_NODE_BIT(i);
+  return remember;
+}
+
 static gboolean choose_view(QfsCoordinator *c) {
   if (c->config.create && choose_new_store(c))
     return TRUE;
@@ -121,6 +134,8 @@ static gboolean choose_view(QfsCoordinator *c) {
     if (newest == NULL || peer->meta.view.epoch > newest->epoch)
       newest = &peer->meta.view;
   }
+  if (newest != NULL)
+    remember = without_older_copies(c, newest, remember);
   if (newest == NULL ||
       (!qfs_view_is_majority(newest, remember) && !BROKEN(recovery_from_minority) &&
        !(BROKEN(straggler_fails_start) && newest->nodes > c->n_peers)))
