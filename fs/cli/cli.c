@@ -246,42 +246,6 @@ static gboolean is_hidden(const char *root, const char *key) {
   return hidden;
 }
 
-gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key) {
-  if (*path == '\0') {
-    cli_fail(CLI_CODE_USAGE, "the path is empty");
-    return FALSE;
-  }
-  if (cli_is_stopped(path))
-    return FALSE;
-  g_autofree char *absolute = g_canonicalize_filename(path, NULL);
-  g_autofree char *root = or_itself ? g_strdup(absolute) : g_path_get_dirname(absolute);
-  while (!is_mount_root(root)) {
-    if (strcmp(root, "/") == 0) {
-      if (!or_itself && is_mount_root(absolute))
-        cli_fail(CLI_CODE_NOT_A_KEY, "%s: is the mountpoint, not a key", path);
-      else
-        tell_not_found(path, absolute);
-      return FALSE;
-    }
-    char *parent = g_path_get_dirname(root);
-    g_free(root);
-    root = parent;
-  }
-  if (!or_itself && is_hidden(root, absolute + strlen(root))) {
-    cli_fail(CLI_CODE_NOT_MOUNTED,
-             "%s: lies on another filesystem, which is mounted inside the store %s", path, root);
-    return FALSE;
-  }
-  if (out_key != NULL) {
-    const char *key = absolute + strlen(root);
-    while (*key == '/')
-      key++;
-    *out_key = g_strdup(key);
-  }
-  *out_root = g_steal_pointer(&root);
-  return TRUE;
-}
-
 #define LINKS_MAX 40 /* as the kernel has it */
 
 /* Newly allocated, absolute. */
@@ -299,6 +263,58 @@ static char *follow_links(const char *given, gboolean last_too) {
     path = g_canonicalize_filename(target, dir);
   }
   return path;
+}
+
+/* The mountpoint that `absolute` names on its way, newly allocated; NULL: there is none. */
+static char *root_of(const char *absolute, gboolean or_itself) {
+  g_autofree char *root = or_itself ? g_strdup(absolute) : g_path_get_dirname(absolute);
+  while (!is_mount_root(root)) {
+    if (strcmp(root, "/") == 0)
+      return NULL;
+    char *parent = g_path_get_dirname(root);
+    g_free(root);
+    root = parent;
+  }
+  return g_steal_pointer(&root);
+}
+
+gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key) {
+  if (*path == '\0') {
+    cli_fail(CLI_CODE_USAGE, "the path is empty");
+    return FALSE;
+  }
+  if (cli_is_stopped(path))
+    return FALSE;
+  g_autofree char *absolute = g_canonicalize_filename(path, NULL);
+  g_autofree char *root = root_of(absolute, or_itself);
+  if (root == NULL) { /* a symbolic link may lead into the store, past its mountpoint */
+    g_autofree char *real = follow_links(path, or_itself);
+    root = root_of(real, or_itself);
+    if (root != NULL) {
+      g_free(absolute);
+      absolute = g_steal_pointer(&real);
+    }
+  }
+  if (root == NULL) {
+    if (!or_itself && is_mount_root(absolute))
+      cli_fail(CLI_CODE_NOT_A_KEY, "%s: is the mountpoint, not a key", path);
+    else
+      tell_not_found(path, absolute);
+    return FALSE;
+  }
+  if (!or_itself && is_hidden(root, absolute + strlen(root))) {
+    cli_fail(CLI_CODE_NOT_MOUNTED,
+             "%s: lies on another filesystem, which is mounted inside the store %s", path, root);
+    return FALSE;
+  }
+  if (out_key != NULL) {
+    const char *key = absolute + strlen(root);
+    while (*key == '/')
+      key++;
+    *out_key = g_strdup(key);
+  }
+  *out_root = g_steal_pointer(&root);
+  return TRUE;
 }
 
 gboolean cli_find_target(const char *path, gboolean or_itself, gboolean last_too, char **out_root,

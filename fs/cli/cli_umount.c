@@ -97,7 +97,7 @@ static gboolean tell_elsewhere(const QfsMount *mount, int pidfd, int daemon_pid)
   struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
   if (pid == 0 || (qfs_mount_is_etcd(mount) && poll(&daemon, 1, ETCD_ENDS_MS) > 0))
     return FALSE;
-  /* Nothing is to be written to the bare mountpoint. Its removal detaches what others have there. */
+  /* Nobody is to write to the bare mountpoint. Its removal detaches what others have there. */
   qfs_mountpoint_remove_marked(mount->path);
   g_clear_pointer(&there, g_free);
   if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)

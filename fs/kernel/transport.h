@@ -26,8 +26,8 @@ void qfs_transport_choose(QfsFs *fs, gconstpointer request, const QfsUringHooks 
 static inline QfsUring *qfs_transport_uring(QfsFs *fs) {
   return g_atomic_pointer_get(&fs->uring);
 }
-/* For `status`; `fs` is the QfsFs. 0: it is /dev/fuse, and *out_why is a constant phrase, or NULL for
- * a shared store, which has no other way. */
+/* For `status`; `fs` is the QfsFs. 0: it is /dev/fuse, and *out_why is a constant phrase, or NULL
+ * for a shared store, which has no other way. */
 guint qfs_transport_queues(gpointer fs, const char **out_why);
 
 G_END_DECLS

@@ -227,12 +227,27 @@ static gboolean get_newest_first(QfsCall *call) {
   return get;
 }
 
+/* H3: who goes back to the beginning has left the version of the pass before. */
+static void begin_pass(QfsCall *call) {
+  QfsHandle *handle = call->handle;
+  GSList *pins = NULL;
+  if (call->offset != 0 || is_cached(call))
+    return;
+  g_mutex_lock(&call->fs->lock);
+  if (handle->next_offset != 0)
+    pins = qfs_handle_unpin_locked(handle, NULL);
+  handle->next_offset = 0;
+  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_drop_pins(call->fs, pins);
+}
+
 static void run_read(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
   gboolean fill = is_cached(call);
   gboolean ask, pinned;
   GSList *pins = NULL;
+  begin_pass(call);
   if (get_newest_first(call))
     return;
   renew_pin(call);

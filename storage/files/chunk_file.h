@@ -22,8 +22,8 @@
  *      rows, some in each idle time. Until then the file grows.
  *  B5. Free blocks give their space back to the disk, but for QFS_BLOCKS_KEPT: small records may
  *      need it. Where the file system can't take it back, they are space for chunks, whatever the
- *      disk has left. While chunks keep coming, free blocks wait for them, up to a 64th of the disk's
- *      free space: to punch a hole and to fill it again costs more than the write.
+ *      disk has left. While chunks keep coming, free blocks wait for them, up to a 64th of the
+ *      disk's free space: to punch a hole and to fill it again costs more than the write.
  *  B6. A row that was damaged, or that somebody brought back, may name a block of another one. So a
  *      block is free only when the chunk goes that it was written for, as far as that is known.
  *  B7. Patches fill one shared block after another, so that the disk writes them in one piece. No

@@ -150,9 +150,9 @@ class Writer(threading.Thread):
                 self.step()
             except OSError as error:
                 # With a healthy store the only failure is that the daemon is gone. Killed while it took a request
-                # over from the kernel, that request fails with EIO; over io_uring with ECANCELED or EINTR.
+                # over from the kernel, that request fails with EIO; over io_uring with whatever ended the kernel's copy.
                 if error.errno not in (errno.ENOTCONN, errno.ECONNABORTED) and not (
-                        traffic.killed and error.errno in (errno.EIO, errno.ECANCELED, errno.EINTR)):
+                        traffic.killed and error.errno in (errno.EIO, errno.ECANCELED, errno.EINTR, errno.EFAULT, errno.EAGAIN)):
                     traffic.problems.append(f"{self.dir}: {error}")
                 return
             traffic.count()

@@ -94,6 +94,21 @@ below" "and what is below it, too"
 else
   skip "filesystems inside the store" "needs the right to mount a tmpfs"
 fi
+mkdir "$mnt/aimed-at" && ln -s "$mnt/aimed-at" "$work/shortcut"
+is "$("$QUORUMFS" put "$work/shortcut/key" value) $("$QUORUMFS" get "$work/shortcut/key")" "applied value" "a link from outside leads to a directory"
+"$QUORUMFS" status "$work/shortcut" >/dev/null
+passes "also for status" test $? -lt 3
+
+if has_nodes "the kernel's own locks"; then
+  number=$(stat -c %i "$mnt/aimed-at/key")
+  exec 7<"$mnt/aimed-at/key" && flock 7
+  "$QUORUMFS" put "$mnt/aimed-at/key" other >/dev/null
+  is "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" "$number" "a put leaves the lock behind, and keeps the inode number"
+  exec 7<&-
+fi
+{ touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
+passes "the truncation sets the time when it is stored" test "$(stat -c %Y "$mnt/aimed-at/key")" -gt 1700000000
+
 is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" "calls by path beside put: none fails"
 is "$(python3 "$top/tests/mount/beside.py" replaced "$mnt" "$(scaled 2000)" 2>&1)" "" "and beside rename"
 finish

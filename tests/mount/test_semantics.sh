@@ -524,6 +524,17 @@ def for_both():
     point(got == [b"new"] * 16, "a file that `>` has just made can be opened in every way", got)
 
     got = []
+    write("passes", b"a" * 8192)
+    reader = os.open("passes", os.O_RDONLY | os.O_DIRECT)
+    for letter in b"b", b"c", b"d":
+        began = time.monotonic()
+        first = os.pread(reader, 4096, 0)
+        write("passes", letter * 8192)
+        got.append(os.pread(reader, 4096, 4096) == first or time.monotonic() - began > 0.9)
+    os.close(reader)
+    point(got == [True] * 3, "each pass of a direct reader stays with one version", got)
+
+    got = []
     for flag, offset in (0, 4), (os.O_APPEND, 0), (0, 0):
         a, b = (os.open("twice", os.O_WRONLY | os.O_CREAT | os.O_TRUNC | flag) for _ in range(2))
         os.pwrite(a, b"AAAA", 0)

@@ -31,8 +31,8 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out);
 
 /* Rows of one index of one object belong together. */
 gboolean qfs_chunk_same_group(const QfsChunk *a, const QfsChunk *b);
-/* Of such a group a version reads its newest whole row, and its patches above that. To be asked of
- * the rows from the newest down; *is_covered begins as FALSE, and is TRUE from that whole row on. */
+/* Of such a group a version reads its newest whole row, and its patches above that. Ask of
+ * the rows from the newest down. *is_covered begins as FALSE; that whole row makes it TRUE. */
 gboolean qfs_chunk_is_read_by(const QfsChunk *row, const QfsRecord *version, gboolean *is_covered);
 /* How many of `rows`, which are in order, make whole groups, when there are more after them? */
 guint qfs_chunks_whole_groups(GPtrArray *rows, gboolean more);

@@ -147,8 +147,8 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
   return TRUE;
 }
 
-/* An ordinary removal needs holders of the key, and a write quorum. The evicted nodes would make one,
- * but they return only after this move. */
+/* An ordinary removal needs holders of the key, and a write quorum. The evicted nodes would make
+ * one, but they return only after this move. */
 static gboolean is_removable(const QfsCoordinator *c, guint64 hash) {
   return !qfs_is_lost(c, hash) &&
          (qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c)) ||

@@ -107,8 +107,8 @@ static gboolean choose_new_store(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* An older copy may have forgotten a newer view, which only the silent nodes still know. So it is no
- * part of a majority while some are silent. */
+/* An older copy may have forgotten a newer view, which only the silent nodes still know. So it is
+ * no part of a majority while some are silent. */
 static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
                                        QfsNodeSet remember) {
   const guint nodes = MIN(MAX(view->nodes, view->former_nodes), c->n_peers);
