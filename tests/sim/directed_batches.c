@@ -429,6 +429,41 @@ static void test_carried(void) {
   hand_free(hand);
 }
 
+static void test_carried_chain(void) {
+  /* Two names are taken from a file, and the second is given to another file. The second removal
+   * carries nothing, for its nodes have the first. The link goes to a node that knows of neither. */
+  Hand *hand = hand_new(6, 3);
+  guint tried = 0;
+  for (guint i = 0; tried == 0 && i < 200; i++) {
+    g_autofree char *file = g_strdup_printf("file%u", i), *other = g_strdup_printf("other%u", i);
+    g_autofree char *early = g_strdup_printf("early%u", i), *late = g_strdup_printf("late%u", i);
+    g_autofree char *more = g_strdup_printf("more%u", i);
+    g_assert_cmpint(hand_put(hand, file, "one"), ==, QFS_OK);
+    g_assert_cmpint(hand_link(hand, file, early), ==, QFS_OK);
+    g_assert_cmpint(hand_link(hand, file, late), ==, QFS_OK);
+    g_assert_cmpint(hand_put(hand, other, "two"), ==, QFS_OK);
+    g_assert_cmpint(hand_link(hand, other, more), ==, QFS_OK);
+    hand_settle(hand, qfs_set_all(6));
+    const QfsNodeSet told =
+        owners_of_file(hand, file) | qfs_coordinator_holders(hand->coordinator, early);
+    const QfsNodeSet keep = owners_of_file(hand, other) & ~told;
+    if (keep == 0 || (qfs_coordinator_holders(hand->coordinator, late) & ~told) != 0)
+      continue;
+    tried++;
+    g_assert_cmpint(hand_remove(hand, early), ==, QFS_OK);
+    g_assert_cmpint(hand_remove(hand, late), ==, QFS_OK);
+    g_assert_cmpint(hand_link(hand, other, late), ==, QFS_OK);
+    hand_lose_power(hand, keep);
+    g_assert_true(hand_start(hand));
+    hand_settle(hand, qfs_set_all(6));
+    g_autofree char *at_early = hand_get(hand, early), *at_late = hand_get(hand, late);
+    g_assert_cmpuint(hand_links(hand, file), ==,
+                     1u + (g_strcmp0(at_early, "one") == 0) + (g_strcmp0(at_late, "one") == 0));
+  }
+  g_assert_cmpuint(tried, ==, 1);
+  hand_free(hand);
+}
+
 /* ---- refused for lack of space ---- */
 
 /* Something is refused at full nodes while an earlier append is on its way: what comes next builds
@@ -501,6 +536,7 @@ static void test_makes_room(void) {
 
 void directed_batches_add(void) {
   g_test_add_func("/batches/intent-says-what-an-earlier-one-did-to-the-key", test_carried);
+  g_test_add_func("/batches/intent-says-what-led-to-an-earlier-one", test_carried_chain);
   g_test_add_func("/batches/many-names-of-a-file-make-no-link-dear", test_many_names);
   g_test_add_func("/batches/late-copy-of-an-intent", test_late_intent);
   g_test_add_func("/batches/intent-is-not-told-again", test_intent_again);

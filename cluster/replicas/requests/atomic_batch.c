@@ -71,6 +71,9 @@ typedef struct {
   GPtrArray *records;
   guint n_own;    /* the first of them */
   GHashTable *at; /* key -> its place in `records`, from 1 */
+  QfsNodeSet targets;
+  GHashTable *found; /* the earlier intents that are carried, or in `to_carry` */
+  GQueue to_carry;
 } Carrier;
 
 static void carrier_note(Carrier *carrier, guint place) {
@@ -111,22 +114,42 @@ static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWri
   return (targets & ~intent->acked) != 0;
 }
 
+/* Finds the intents before `seq` that changed one of the first `n` of `records`, and that one of
+ * the carrier's targets lacks. */
+static void find_earlier(const QfsCoordinator *c, Carrier *carrier, const GPtrArray *records,
+                         guint n, guint64 seq) {
+  for (guint i = 0; i < n; i++) {
+    const QfsRecord *record = records->pdata[i];
+    const GPtrArray *earlier = g_hash_table_lookup(c->writes.intents_of, record->key);
+    for (guint k = 0; earlier != NULL && k < earlier->len; k++) {
+      QfsReplicatedWrite *intent = earlier->pdata[k];
+      if (intent->seq >= seq || !is_to_be_carried(c, intent, carrier->targets))
+        continue;
+      if (carrier->found == NULL)
+        carrier->found = g_hash_table_new(NULL, NULL);
+      if (g_hash_table_add(carrier->found, intent))
+        g_queue_push_tail(&carrier->to_carry, intent);
+    }
+  }
+}
+
 /* A power failure may take an earlier batch from all who have it, and leave this one, which wrote
  * over a part of it, at a node that was not told of the earlier: rolled forward there, it would
- * bring that part back and not the others. So this intent says them too, by their own numbers,
- * which says in turn what that one carried. */
+ * bring that part back and not the others. So this intent says them too, by their own numbers. The
+ * same goes for the batches before the earlier one: it carried only what its own targets lacked. */
 static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet targets) {
-  Carrier carrier = {message->records, message->records->len, NULL};
-  for (guint i = 0; i < carrier.n_own; i++) {
-    const QfsRecord *own = message->records->pdata[i];
-    const GPtrArray *earlier = g_hash_table_lookup(c->writes.intents_of, own->key);
-    for (guint k = 0; earlier != NULL && k < earlier->len; k++)
-      if (is_to_be_carried(c, earlier->pdata[k], targets))
-        carry_records(&carrier, ((const QfsReplicatedWrite *)earlier->pdata[k])->message->records);
+  Carrier carrier = {
+      .records = message->records, .n_own = message->records->len, .targets = targets};
+  find_earlier(c, &carrier, message->records, carrier.n_own, G_MAXUINT64);
+  for (const QfsReplicatedWrite *intent; (intent = g_queue_pop_head(&carrier.to_carry)) != NULL;) {
+    carry_records(&carrier, intent->message->records);
+    if (!BROKEN(intent_carries_one_step))
+      find_earlier(c, &carrier, intent->message->records, intent->n_hashes, intent->seq);
   }
   if (carrier.records->len - carrier.n_own > CARRIED_MAX)
     qfs_settle_soon(c);
   g_clear_pointer(&carrier.at, g_hash_table_unref);
+  g_clear_pointer(&carrier.found, g_hash_table_unref);
 }
 
 static QfsNodeSet targets_of(QfsCoordinator *c, const guint64 *hashes, guint n) {
