@@ -85,11 +85,12 @@ struct QfsCall {
   GDestroyNotify extra_free;
   QfsRecord *pin; /* an engine pin is held on its object */
   gboolean got;
-  GList opener_link;  /* fs->lock: in inode->openers */
-  gboolean queued;    /* fs->lock: it is */
-  gboolean follows;   /* OPEN: the kernel takes it for one of another inode (former.h O2) */
-  gboolean pinned;    /* READ of the handle's pinned version */
-  gboolean replacing; /* WRITE that is the handle's REPLACE */
+  GList opener_link;      /* fs->lock: in inode->openers */
+  gboolean queued;        /* fs->lock: it is */
+  gboolean follows;       /* OPEN: the kernel takes it for one of another inode (former.h O2) */
+  gboolean has_truncated; /* OPEN: O_TRUNC is carried out, and no longer in `fi` */
+  gboolean pinned;        /* READ of the handle's pinned version */
+  gboolean replacing;     /* WRITE that is the handle's REPLACE */
   /* WRITE through the page cache: if it fails, its pages are dropped (pages.h) */
   gboolean from_pages;
 };

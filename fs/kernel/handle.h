@@ -36,12 +36,14 @@ typedef enum {
 } QfsHandleKind;
 
 struct QfsHandle {
-  QfsInode *inode;         /* constant, referenced */
-  QfsHandleKind kind;      /* constant */
-  int flags;               /* constant: of open(2) */
-  pid_t thread;            /* which opened it, or wrote last; 0: unknown */
-  gboolean cached;         /* constant: it reads and writes by way of the page cache */
-  gboolean truncates;      /* constant: O_TRUNC, a replacing writer until its release */
+  QfsInode *inode;    /* constant, referenced */
+  QfsHandleKind kind; /* constant */
+  int flags;          /* constant: of open(2) */
+  pid_t thread;       /* which opened it, or wrote last; 0: unknown */
+  gboolean cached;    /* constant: it reads and writes by way of the page cache */
+  gboolean truncates; /* constant: O_TRUNC, a replacing writer until its release */
+  /* O_TRUNC with O_RDWR, until the handle is used: open(2) may still be about to set the size to 0 */
+  gboolean is_opening;
   QfsControlFile *control; /* constant, owned */
   guint refs;              /* the kernel's and those of calls */
   GList link;              /* in inode->handles until closed */

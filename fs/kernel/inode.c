@@ -405,6 +405,8 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
     return FALSE; /* else: deleted, forgotten, and made anew with a lower explicit timestamp */
   if (order == 0 && (!certain || known <= inode->known))
     return FALSE;
+  if (inode->record == NULL) /* a created file goes on as the one that had its name first */
+    inode->st_ino = qfs_inode_number(record);
   qfs_record_ref(record);
   qfs_record_unref(inode->record);
   inode->record = record;
@@ -688,7 +690,7 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
     /* open(2) goes on to truncate after the answer to OPEN, maybe after somebody else's write. */
-    if (handle->owes || handle->truncates || handle->pinned)
+    if (handle->owes || handle->truncates || handle->is_opening || handle->pinned)
       return FALSE;
   }
   return TRUE;

@@ -58,7 +58,7 @@ typedef struct {
 
 struct QfsInode {
   fuse_ino_t ino;   /* constant */
-  guint64 st_ino;   /* constant once it is not pending */
+  guint64 st_ino;   /* constant once it has a record */
   gboolean control; /* constant: below .quorumfs */
   /* constant: a control inode below nodes/I/keys; its record is what was found there last */
   gboolean replica;

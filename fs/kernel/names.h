@@ -9,6 +9,10 @@
  *       inode with a key below "/link" has links.
  *   N2. An answer of the engine about a name may be older or newer than what is known here only
  *       while a link or a rename is on its way: then it is asked for again (qfs_names_outran).
+ *   N3. An inode can lose its name while a link, rename or unlink holds it: `quorumfs put` and
+ *       `delete` do not take the kernel's lock of the directory, and a change that timed out may
+ *       come late. That inode stays a former one (former.h). Nobody knows which file the request
+ *       has met, so its names count as changed by somebody else (qfs_fs_key_changed).
  *
  * Threading: fs->lock held.
  */

@@ -18,8 +18,7 @@ typedef struct {
   QfsNotify *notify;
   GMutex lock;
   GCond wake;
-  GQueue jobs;   /* lock */
-  gboolean busy; /* lock: a job is being carried out */
+  GQueue jobs;   /* lock; the first one stays until it has been carried out */
   gboolean stop; /* lock */
   GThread *thread;
 } Queue;
@@ -65,26 +64,25 @@ static void carry_out(QfsNotify *notify, Job *job) {
   }
   if (job->then != NULL)
     job->then(job->data);
-  g_free(job->name);
-  g_slice_free(Job, job);
 }
 
 static gpointer queue_main(gpointer data) {
   Queue *queue = data;
   g_mutex_lock(&queue->lock);
   for (;;) {
-    Job *job = g_queue_pop_head(&queue->jobs);
+    Job *job = g_queue_peek_head(&queue->jobs);
     if (job == NULL) {
       if (queue->stop)
         break;
       g_cond_wait(&queue->wake, &queue->lock);
       continue;
     }
-    queue->busy = TRUE;
     g_mutex_unlock(&queue->lock);
     carry_out(queue->notify, job);
     g_mutex_lock(&queue->lock);
-    queue->busy = FALSE;
+    g_queue_pop_head(&queue->jobs);
+    g_free(job->name);
+    g_slice_free(Job, job);
   }
   g_mutex_unlock(&queue->lock);
   return NULL;
@@ -110,7 +108,7 @@ static void queue_end(Queue *queue) {
 
 static gboolean queue_is_idle(Queue *queue) {
   g_mutex_lock(&queue->lock);
-  gboolean idle = !queue->busy && g_queue_is_empty(&queue->jobs);
+  gboolean idle = g_queue_is_empty(&queue->jobs);
   g_mutex_unlock(&queue->lock);
   return idle;
 }
@@ -191,6 +189,17 @@ void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 
 
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle) {
   post(&notify->names, gentle ? JOB_ENTRY_GENTLE : JOB_ENTRY, dir, name, NULL, NULL);
+}
+
+gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name) {
+  gboolean found = FALSE;
+  g_mutex_lock(&notify->names.lock);
+  for (const GList *l = notify->names.jobs.head; l != NULL && !found; l = l->next) {
+    const Job *job = l->data;
+    found = job->ino == dir && g_strcmp0(job->name, name) == 0;
+  }
+  g_mutex_unlock(&notify->names.lock);
+  return found;
 }
 
 void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data) {

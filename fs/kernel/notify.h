@@ -44,6 +44,8 @@ void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 
 /* Drops the entry (also a negative one). gentle: it is looked up again, but a directory stays
  * attached. */
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle);
+/* Was that asked for, and has it not ended yet? */
+gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name);
 /* A file that somebody polls has become readable; takes the handle over. A thread of its own: it
  * waits for no lock. */
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph);

@@ -118,7 +118,7 @@ gboolean qfs_inode_is_contended_locked(const QfsInode *inode) {
 
 void qfs_meeting_active_locked(QfsHandle *handle) {
   handle->active_us = g_get_monotonic_time();
-  handle->paused = FALSE;
+  handle->paused = handle->is_opening = FALSE;
   handle->slept_us = 0;
   handle->ran_ns = 0;
 }

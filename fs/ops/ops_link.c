@@ -10,22 +10,37 @@
 
 #include <string.h>
 
+/* The inode of the file that has got the name; referenced. Lock held. */
+static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (fs->is_shared) /* moves.h */
+    return qfs_inode_ref_locked(call->inode);
+  QfsInode *inode =
+      call->inode->named
+          ? qfs_inode_ref_locked(call->inode)
+          : qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
+  qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+  return inode;
+}
+
 static void link_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
-  QfsInode *inode = call->inode;
+  QfsInode *held = call->inode;
   struct fuse_entry_param entry;
-  gboolean ok = request->status == QFS_OK;
   g_mutex_lock(&fs->lock);
-  if (ok) {
-    qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-    if (!fs->is_shared) /* moves.h */
-      qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+  if (!held->named && !fs->is_shared) { /* names.h N3 */
+    g_mutex_unlock(&fs->lock);
+    qfs_fs_key_changed(request->key, fs);
+    g_mutex_lock(&fs->lock);
   }
-  inode->blocked--;
-  qfs_inode_mutated_locked(fs, inode, request, call->generation);
-  GSList *woken = qfs_inode_wake_locked(inode);
-  if (ok)
-    ok = qfs_inode_entry_locked(fs, inode, &entry);
+  QfsInode *linked = request->status == QFS_OK ? linked_locked(call, request) : NULL;
+  if (linked != NULL)
+    qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+  held->blocked--;
+  qfs_inode_mutated_locked(fs, held, request, call->generation);
+  GSList *woken = qfs_inode_wake_locked(held);
+  const gboolean ok = linked != NULL && qfs_inode_entry_locked(fs, linked, &entry);
+  qfs_inode_unref_locked(fs, linked);
   g_mutex_unlock(&fs->lock);
   if (ok)
     qfs_reply_entry(call, &entry);
@@ -44,7 +59,7 @@ static void run_link(QfsCall *call) {
   if (error == 0 && (inode->control || qfs_inode_is_dir(inode)))
     error = EPERM;
   else if (error == 0 && !inode->named)
-    error = ENOENT; /* unlinked */
+    error = inode->key == NULL ? ESTALE : ENOENT; /* another file may have its name; unlinked */
   else if (there != NULL && there->pending)
     error = EEXIST;
   if (error != 0) {

@@ -136,6 +136,11 @@ static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   return NULL;
 }
 
+/* names.h N3. `inode` may be NULL. Lock held. */
+static gboolean has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
+  return inode != NULL && !inode->named && !fs->is_shared;
+}
+
 static void remove_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -143,6 +148,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = NULL, *pins = NULL;
   QfsNameCount *count = NULL;
   g_mutex_lock(&fs->lock);
+  const gboolean is_lost = has_lost_name_locked(fs, inode);
   if (request->status == QFS_OK)
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   if (inode != NULL) {
@@ -160,6 +166,10 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
+  if (is_lost) {
+    qfs_fs_key_changed(request->key, fs);
+    qfs_handle_remove_orphan(fs, g_strdup(request->keep));
+  }
   qfs_call_reply_status(call, "remove", request->status);
   qfs_name_count_end(count);
   qfs_calls_run(woken);
@@ -224,20 +234,35 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
   if (fs->is_shared)
     return;
-  if (!(call->flags & QFS_RENAME_EXCHANGE)) {
-    if (target != NULL && target->named)
-      qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
-                                  call->generation);
-    qfs_inode_lose_name_locked(fs, source, request->key);
-    qfs_inode_take_name_locked(fs, source, request->key2);
-  } else if (target->named && source->named) {
-    qfs_inode_lose_name_locked(fs, source, request->key);
+  const gboolean exchanges = (call->flags & QFS_RENAME_EXCHANGE) != 0;
+  const gboolean source_moves = source->named, target_moves = exchanges && target->named;
+  if (target_moves)
     qfs_inode_lose_name_locked(fs, target, request->key2);
+  else if (target != NULL && target->named)
+    qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
+                                call->generation);
+  if (source_moves) {
+    qfs_inode_lose_name_locked(fs, source, request->key);
     qfs_inode_take_name_locked(fs, source, request->key2);
+  }
+  if (target_moves) {
     qfs_inode_take_name_locked(fs, target, request->key);
     if (request->replaced != NULL)
       qfs_inode_learn_locked(fs, target, request->replaced, QFS_KNOWN_ALL, call->generation);
   }
+}
+
+/* The kernel moves the entries that it has, also an outdated one. The drop of that entry waits for
+ * the lock of the directory, and then finds it gone: so it is dropped under its new name, too. */
+static void follow_outdated_entries(const QfsCall *call) {
+  QfsNotify *notify = call->fs->notify;
+  const gboolean there = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
+  const gboolean back = (call->flags & QFS_RENAME_EXCHANGE) &&
+                        qfs_notify_is_dropping_entry(notify, call->dir2->ino, call->name2);
+  if (there)
+    qfs_notify_entry(notify, call->dir2->ino, call->name2, TRUE);
+  if (back)
+    qfs_notify_entry(notify, call->dir->ino, call->name, TRUE);
 }
 
 static void rename_done(QfsCall *call, QfsRequest *request) {
@@ -248,6 +273,8 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = NULL, *pins = NULL;
   QfsNameCount *count = NULL;
   g_mutex_lock(&fs->lock);
+  const gboolean is_source_lost = has_lost_name_locked(fs, source);
+  const gboolean is_target_lost = has_lost_name_locked(fs, target);
   if (request->status == QFS_OK)
     renamed_locked(call, request);
   if (source != NULL) {
@@ -268,6 +295,13 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
   qfs_handle_remove_orphan(fs, orphan);
+  if (is_source_lost || is_target_lost) {
+    qfs_fs_key_changed(request->key, fs);
+    qfs_fs_key_changed(request->key2, fs);
+  }
+  if (is_target_lost)
+    qfs_handle_remove_orphan(fs, g_strdup(request->keep));
+  follow_outdated_entries(call);
   qfs_call_reply_status(call, "rename", request->status);
   qfs_name_count_end(count);
   qfs_calls_run(woken);

@@ -136,7 +136,8 @@ static void truncated(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "truncation", request->status);
     return;
   }
-  call->fi.flags &= ~O_TRUNC; /* done */
+  call->fi.flags &= ~O_TRUNC;
+  call->has_truncated = TRUE;
   run_open(call);
 }
 
@@ -247,6 +248,7 @@ static void open_both_unlock(QfsCall *call) {
       call->fs, call->inode,
       (call->fi.flags & O_ACCMODE) == O_RDONLY ? QFS_HANDLE_READER : QFS_HANDLE_BOTH,
       call->fi.flags);
+  handle->is_opening = call->has_truncated;
   handle->cached = !bypasses_cache(call);
   call->fi.direct_io = !handle->cached;
   call->fi.keep_cache = 1;

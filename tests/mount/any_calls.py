@@ -1,10 +1,14 @@
-"""any_calls.py DIRECTORY SECONDS SEED: four processes make calls by lot on the same few names.
+"""any_calls.py DIRECTORY SECONDS SEED VIEW: four processes make calls by lot on the same few names.
+any_calls.py DIRECTORY: prints the view again.
 
-No model judges what they read. The program prints the errors that no race explains, and last the number of calls.
+Each round has a directory of its own, and a few kinds of calls only, so that these meet often (Groce et al., "Swarm Testing",
+2012). No model judges what the calls read. After a round the program adds to the file VIEW what the directory shows.
+It prints the errors that no race explains, and last the number of calls.
 """
 import collections
 import ctypes
 import errno
+import hashlib
 import multiprocessing
 import os
 import random
@@ -14,6 +18,7 @@ import time
 FILES = ["a", "a", "b", "d/a", "e/a"]
 LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
+ROUND_SECONDS = 0.2
 EXPLAINED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EBADF, errno.EINVAL, errno.ESTALE, errno.ENODATA, errno.ENXIO,
              errno.ENODEV}
 libc = ctypes.CDLL(None, use_errno=True)
@@ -27,7 +32,8 @@ def checked(result):
 class Caller:
     """Each method whose name begins with do_ is a call."""
 
-    def __init__(self, seed):
+    def __init__(self, directory, seed):
+        self.directory = directory
         self.draw = random.Random(seed)
         self.files = [NO_FILE] * 3
 
@@ -40,6 +46,9 @@ class Caller:
     def length(self):
         return self.draw.choice(LENGTHS)
 
+    def value(self):
+        return self.draw.randbytes(1) * self.length()
+
     def open(self, path):
         flags = self.draw.choice([0, 1, 1, 2, 3])
         for flag in os.O_CREAT, os.O_CREAT, os.O_TRUNC, self.draw.choice([os.O_APPEND, os.O_EXCL, os.O_SYNC]):
@@ -50,20 +59,18 @@ class Caller:
             os.close(oldest)
 
     def rpc(self, line, value=b""):
-        with open(".quorumfs/rpc", "r+b", buffering=0) as file:
+        with open("../.quorumfs/rpc", "r+b", buffering=0) as file:
             file.write(line.encode() + b"\n" + value)
             os.pread(file.fileno(), 300, 0)
 
     def do_open(self):
         self.open(self.name())
 
-    do_open_more_often = do_open
-
     def do_reopen(self):
         self.open(f"/proc/self/fd/{self.file()}")
 
     def do_write(self):
-        os.pwrite(self.file(), b"x" * self.length(), self.length())
+        os.pwrite(self.file(), self.value(), self.length())
 
     def do_read(self):
         os.pread(self.file(), self.length(), self.length())
@@ -96,28 +103,62 @@ class Caller:
         os.fsync(self.file())
 
     def do_put(self):
-        self.rpc(f"put - 22 {self.name()}", b"x" * self.length())
+        self.rpc(f"put - 22 {self.directory}/{self.name()}", self.value())
 
     def do_delete(self):
-        self.rpc(f"delete - {self.name()}")
+        self.rpc(f"delete - {self.directory}/{self.name()}")
 
 
-def work(seed):
-    caller, errors, n = Caller(seed), collections.Counter(), 0
-    calls = [name for name in dir(Caller) if name.startswith("do_")]
-    until = time.monotonic() + float(sys.argv[2])
-    while time.monotonic() < until or n < 100:
+def work(directory, calls, seed):
+    os.chdir(f"{top}/{directory}")
+    caller, errors, n = Caller(directory, seed), collections.Counter(), 0
+    until = time.monotonic() + ROUND_SECONDS
+    while time.monotonic() < until or n < 10:
         call, n = caller.draw.choice(calls), n + 1
         try:
             getattr(caller, call)()
         except OSError as error:
             errors[f"{call}: {errno.errorcode[error.errno]}"] += error.errno not in EXPLAINED
+    for file in set(caller.files) - {NO_FILE}:
+        try:
+            os.close(file)
+        except OSError as error:
+            errors[f"close: {errno.errorcode[error.errno]}"] += error.errno not in EXPLAINED
     return +errors, n
 
 
-os.chdir(sys.argv[1])
-with multiprocessing.get_context("fork").Pool(4) as pool:
-    results = pool.map(work, [4 * int(sys.argv[3]) + i for i in range(4)], 1)
-for what, times in sum((errors for errors, _ in results), collections.Counter()).items():
-    print(what, times)
-print(sum(n for _, n in results))
+def show(directory, out):
+    for name in sorted(set(FILES)):
+        try:
+            with open(f"{top}/{directory}/{name}", "rb") as file:
+                digest, status = hashlib.md5(file.read()).hexdigest(), os.fstat(file.fileno())
+            print(directory, name, status.st_ino, status.st_nlink, oct(status.st_mode), status.st_size, digest, file=out)
+        except OSError as error:
+            print(directory, name, errno.errorcode[error.errno], file=out)
+
+
+def play(seconds, draw, view):
+    kinds = [name for name in dir(Caller) if name.startswith("do_")]
+    errors, n_calls, until = collections.Counter(), 0, time.monotonic() + seconds
+    with multiprocessing.get_context("fork").Pool(4) as pool:
+        while time.monotonic() < until and not any("ENOTCONN" in what for what in errors):
+            directory = f"{len(os.listdir(top)):05}"
+            os.mkdir(f"{top}/{directory}")
+            calls = ["do_open", *draw.sample(kinds, draw.choice([3, 5, len(kinds)]))]
+            calls += draw.choice([[], ["do_put", "do_delete", draw.choice(["do_link", "do_rename", "do_unlink"])]])
+            for more_errors, n in pool.starmap(work, [(directory, calls, draw.random()) for _ in range(4)], 1):
+                errors += more_errors
+                n_calls += n
+            show(directory, view)
+    for what, times in errors.items():
+        print(what, times)
+    print(n_calls)
+
+
+top = os.path.abspath(sys.argv[1])
+if len(sys.argv) == 2:
+    for entry in sorted(set(os.listdir(top)) - {".quorumfs"}):
+        show(entry, sys.stdout)
+else:
+    with open(sys.argv[4], "w") as view_file:
+        play(float(sys.argv[2]), random.Random(int(sys.argv[3])), view_file)
