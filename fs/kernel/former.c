@@ -114,6 +114,7 @@ static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode
   g_queue_unlink(&former->handles, &handle->link);
   handle->inode = qfs_inode_ref_locked(inode);
   handle->fills_at_open = 0;
+  handle->follows = TRUE;
   g_queue_push_tail_link(&inode->handles, &handle->link);
   qfs_inode_unref_locked(fs, former);
   return TRUE;

@@ -44,6 +44,7 @@ struct QfsHandle {
   gboolean truncates; /* constant: O_TRUNC, a replacing writer until its release */
   /* O_TRUNC with O_RDWR, until the handle is used: open(2) may still be about to set the size to 0 */
   gboolean is_opening;
+  gboolean follows;        /* the kernel takes it for a handle of another inode (former.h O2) */
   QfsControlFile *control; /* constant, owned */
   guint refs;              /* the kernel's and those of calls */
   GList link;              /* in inode->handles until closed */

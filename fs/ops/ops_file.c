@@ -439,6 +439,8 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   }
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
+  if (handle->follows) /* the drop of pages is one of the size, too */
+    qfs_pages_fill_locked(inode);
   drop = request->status == QFS_OK && !is_cached(call) &&
          qfs_pages_outdated_locked(fs, inode, write_answer, call);
   g_mutex_unlock(&fs->lock);

@@ -231,6 +231,7 @@ static void open_writer_unlock(QfsCall *call) {
   qfs_handle_set_owes_locked(call->fs, handle, truncates);
   handle->emptied_ns = truncates ? qfs_fs_now_ns() : 0;
   handle->keeps_setid = call->uid == 0;
+  handle->follows = call->follows;
   if (truncates && inode->pending)
     inode->attr.mtime_ns = inode->attr.ctime_ns = qfs_fs_now_ns();
   if (truncates && !call->follows) /* else the kernel empties the former inode */

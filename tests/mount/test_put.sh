@@ -106,6 +106,10 @@ if has_nodes "the kernel's own locks"; then
   is "$(flock -n "$mnt/aimed-at/key" stat -c %i "$mnt/aimed-at/key")" "$number" "a put leaves the lock behind, and keeps the inode number"
   exec 7<&-
 fi
+exec 7>>"$mnt/aimed-at/key"
+"$QUORUMFS" put "$mnt/aimed-at/key" 12345 >/dev/null
+is "$(stat -c %s "$mnt/aimed-at/key" && printf 678 >&7 && stat -c %s "$mnt/aimed-at/key")" $'5\n8' "who appends beside a put changes the size that others see"
+exec 7>&-
 { touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
 passes "the truncation sets the time when it is stored" test "$(stat -c %Y "$mnt/aimed-at/key")" -gt 1700000000
 

@@ -711,6 +711,35 @@ static void test_room(Fixture *f, gconstpointer data) {
   g_assert_cmpint(with_room(f, TOMBSTONE, 0, 0, 0), ==, QFS_OK);
 }
 
+/* How many overdue copies of 1,000 bytes a node takes in a row, on a disk without a free byte. */
+static guint small_copies_taken(Fixture *f) {
+  static guint64 n;
+  const QfsReplicaStats full = {0};
+  g_autofree char *data = g_strnfill(1000, 'x');
+  const guint64 first = n;
+  disk = &full;
+  do {
+    n++;
+    QfsMessage *message = add_put(f, "owed", 10 + n, n, data);
+    message->is_overdue = TRUE;
+    message->cookie = 5000 + n;
+    run(f);
+  } while (reply(f, 0)->status == QFS_OK && n - first < 1000);
+  disk = NULL;
+  return (guint)(n - first - 1);
+}
+
+static void test_grace(Fixture *f, gconstpointer data) {
+  /* Another program has taken the reserve. The node takes the few small copies that the others took
+   * before they noticed, and no more until there was room again. */
+  const guint taken = small_copies_taken(f);
+  g_assert_cmpuint(taken, >=, 16);
+  g_assert_cmpuint(taken, <=, 32);
+  g_assert_cmpuint(small_copies_taken(f), ==, 0);
+  g_assert_cmpint(with_room(f, OVERDUE, 3, 0, 0), ==, QFS_OK);
+  g_assert_cmpuint(small_copies_taken(f), ==, taken);
+}
+
 static void test_plenty(Fixture *f, gconstpointer data) {
   /* Where there is plenty of room the disk is asked once for many writes, whatever they bring. */
   g_assert_cmpint(with_room(f, NEW, 100000, 0, 0), ==, QFS_OK);
@@ -840,6 +869,7 @@ int main(int argc, char **argv) {
   ADD("full-disk-fails-only-what-does-not-fit", test_no_space);
   ADD("room-that-is-kept-for-what-others-have", test_room);
   ADD("plenty-of-room-is-asked-for-once", test_plenty);
+  ADD("small-copies-on-a-full-disk", test_grace);
   ADD("damaged-record-fails-the-node", test_corrupt_read);
   ADD("bad-record-fails-only-what-needs-it", test_bad_row);
   ADD("fault-at-each-storage-call-changes-nothing", test_fault_at_each_call);

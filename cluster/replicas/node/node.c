@@ -10,6 +10,9 @@
 #define SPACE_RESERVE (4u << 20)
 /* ... that copies which others have already leave. */
 #define OVERDUE_RESERVE (SPACE_RESERVE / 8)
+/* Such copies are tried even without that, up to so many bytes: the replica's files hold a little
+ * space of their own (storage/sqlite/checkpoint.c). */
+#define OVERDUE_GRACE (32u << 10)
 #define LONGEST_WRITE (1u << 20) /* what the kernel sends at once */
 /* What is written at most before the disk is asked again: this, or, if that is more, so small a
  * part of the space. */
@@ -152,7 +155,8 @@ static gboolean is_full(const QfsNode *node, const QfsMessage *request,
  * own file that another has not: for the copy that this other one owes then (is_overdue) a part of
  * the reserve is kept free, whatever the files can take: else it would be given up, and could not
  * catch up either.
- * The disk is asked again after every few writes. */
+ * The disk is asked again after every few writes. So if another program takes the reserve, one node
+ * finds that out first, and owes what the others have taken meanwhile: OVERDUE_GRACE. */
 static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **error) {
   const guint64 needed = space_needed(node, request);
   if (node->space >= SPACE_RESERVE + needed) {
@@ -171,9 +175,14 @@ static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **err
   }
   if (is_full(node, request, &stats)) {
     node->is_tight = TRUE;
+    if (request->is_overdue && node->grace_used + qfs_message_size(request) <= OVERDUE_GRACE) {
+      node->grace_used += qfs_message_size(request);
+      return TRUE;
+    }
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE, "the disk is full");
     return FALSE;
   }
+  node->grace_used = 0;
   /* What is spent before the next look: little of what is there, for others may spend it too. */
   const guint64 space = space_left(&stats, sharers(node));
   node->space = SPACE_RESERVE +
