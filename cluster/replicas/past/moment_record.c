@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
+#define AUTOMATIC "automatic"
 #define SNAPSHOT "snapshot "
 #define LOST "lost "
 
@@ -24,7 +25,7 @@ QfsRecord *qfs_moment_record(const QfsKeptMoment *kept, gint64 now_ns) {
   }
   char *target = kept->lost_in != NULL  ? g_strconcat(LOST, kept->lost_in, NULL)
                  : moment->name != NULL ? g_strconcat(SNAPSHOT, moment->name, NULL)
-                                        : g_strdup("automatic");
+                                        : g_strdup(AUTOMATIC);
   record->kind = QFS_KIND_SYMLINK;
   record->attr = (QfsAttr){.mode = S_IFLNK | 0777,
                            .size = strlen(target),
@@ -53,4 +54,11 @@ QfsKeptMoment *qfs_moment_of_record(const QfsRecord *record) {
   else if (g_str_has_prefix(target, LOST))
     kept->lost_in = g_strdup(target + strlen(LOST));
   return kept;
+}
+
+gboolean qfs_record_is_automatic_moment(const QfsRecord *record) {
+  if (!qfs_key_is_in(record->key, QFS_MOMENTS_DIR) || g_bytes_get_size(record->tail) == 0)
+    return FALSE;
+  g_autofree char *target = qfs_record_link_target(record);
+  return strcmp(target, AUTOMATIC) == 0;
 }

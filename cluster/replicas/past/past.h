@@ -41,6 +41,7 @@ void qfs_past_keys_lost(QfsCoordinator *c);
 QfsRecord *qfs_moment_record(const QfsKeptMoment *kept, gint64 now_ns);
 /* The reverse; a tombstone gives one that is ending. NULL: it is no record of a moment. */
 QfsKeptMoment *qfs_moment_of_record(const QfsRecord *record);
+gboolean qfs_record_is_automatic_moment(const QfsRecord *record); /* of any key */
 
 /* ---- read_past.c ---- */
 

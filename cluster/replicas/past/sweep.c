@@ -49,23 +49,12 @@ static void begin_again(QfsCoordinator *c) {
 
 /* ---- which moments need a version ---- */
 
-static gboolean shows(const QfsKeptMoment *kept, guint64 birth, guint64 until) {
-  return kept->lost_in == NULL && birth <= kept->moment.position && kept->moment.position <= until;
-}
-
-static gboolean is_needed(const QfsCoordinator *c, guint64 birth, guint64 until) {
-  for (guint i = c->past.moments->len; i-- > 0;)
-    if (shows(c->past.moments->pdata[i], BROKEN(past_collected_early) ? until : birth, until))
-      return TRUE;
-  return FALSE;
-}
-
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes) {
   QfsSweep *sweep = c->past.sweep.run;
   gboolean is_in_snapshot = FALSE;
   for (guint i = 0; sweep != NULL && i < c->past.moments->len; i++) {
     QfsKeptMoment *kept = c->past.moments->pdata[i];
-    if (shows(kept, birth, until)) {
+    if (qfs_moment_shows(kept, birth, until)) {
       kept->counted += bytes;
       is_in_snapshot |= kept->moment.name != NULL;
     }
@@ -94,7 +83,7 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, guint node, const GPt
     if (qfs_pick(c, hash, qfs_readable(c, hash)) != node)
       continue;
     const gboolean has_object = !qfs_object_is_none(record->object);
-    if (is_needed(c, record->birth, until)) {
+    if (qfs_past_is_shown(c, record->birth, until)) {
       qfs_sweep_count(c, record->birth, until, record_room(record));
       if (has_object)
         g_hash_table_add(sweep->objects, g_memdup2(&record->object, sizeof record->object));

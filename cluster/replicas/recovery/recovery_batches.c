@@ -140,6 +140,9 @@ static gboolean is_of_abandoned(const QfsRecoveryGuest *guest, GPtrArray *abando
 static gboolean are_voids_needed(const QfsRecovery *r, const GPtrArray *rows,
                                  GPtrArray *abandoned) {
   const QfsRecoveryGuest *first = rows->pdata[0];
+  /* The lives that did without it have collected its versions: it would show them as absent. */
+  if (qfs_record_is_automatic_moment(first->record) && !BROKEN(void_moment_trusted))
+    return FALSE;
   const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
   guint64 latest = at_members != NULL ? at_members->seq : 0, void_since = 0;
   QfsNodeSet void_at = 0;

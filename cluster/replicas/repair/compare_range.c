@@ -290,6 +290,14 @@ static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
   g_clear_pointer(&s->records, g_ptr_array_unref);
 }
 
+/* A past version that waits for its collector: its chunks may be going already. */
+static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
+  guint64 until;
+  g_autofree char *living = qfs_past_key_living(record->key, &until);
+  return living != NULL && !qfs_past_is_shown(c, record->birth, until) &&
+         !BROKEN(scrub_mends_garbage);
+}
+
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL || !comparison_accepts(c, peer, reply))
@@ -297,7 +305,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
     /* others' may be leftovers */
-    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index))
+    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
+        !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
   }
   if (--s->waiting == 0)

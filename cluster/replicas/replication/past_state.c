@@ -43,6 +43,18 @@ gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version) {
   return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
 }
 
+gboolean qfs_moment_shows(const QfsKeptMoment *kept, guint64 birth, guint64 until) {
+  return kept->lost_in == NULL && birth <= kept->moment.position && kept->moment.position <= until;
+}
+
+gboolean qfs_past_is_shown(const QfsCoordinator *c, guint64 birth, guint64 until) {
+  for (guint i = c->past.moments->len; i-- > 0;)
+    if (qfs_moment_shows(c->past.moments->pdata[i], BROKEN(past_collected_early) ? until : birth,
+                         until))
+      return TRUE;
+  return !c->past.is_loaded;
+}
+
 void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version) {
   QfsRecord *past = qfs_record_copy(version);
   g_free(past->key);

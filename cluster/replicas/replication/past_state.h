@@ -92,6 +92,9 @@ gboolean qfs_past_use(QfsCoordinator *c, guint64 position);
 
 /* H2. Must `version` be kept when it is replaced? Accepts NULL. */
 gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version);
+/* Does the moment show a version that lived from `birth` up to `until`? May any moment? */
+gboolean qfs_moment_shows(const QfsKeptMoment *kept, guint64 birth, guint64 until);
+gboolean qfs_past_is_shown(const QfsCoordinator *c, guint64 birth, guint64 until);
 /* Stores it as a past version. Only while writes are possible. */
 void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version);
 /* Sends records of the past, which need no lock: each key gets one record, and later its
