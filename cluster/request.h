@@ -153,6 +153,7 @@ enum {
   /* Without a `mask`: the chunks of the `length` bytes at `offset`, 1 MiB at most, are stored anew
    * with their patches in them. No byte, time or timestamp changes, and nobody is told. */
   QFS_SETATTR_JOIN = 1 << 3,
+  QFS_SETATTR_DROP_SETID = 1 << 4, /* set-id bits and capabilities go, as by a WRITE */
 };
 
 enum {

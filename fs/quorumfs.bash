@@ -102,7 +102,7 @@ _quorumfs() {
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))
     ;;
-  put/0 | get/0 | delete/0 | undelete/0 | watch/0)
+  put/0 | get/0 | delete/0 | undelete/* | watch/0)
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -f -- "$cur"))

@@ -67,7 +67,7 @@ function __quorumfs_arguments
             printf '%s\n' up down crash evict
         case partition1
             echo heal
-        case put0 get0 delete0 undelete0 watch0
+        case put0 get0 delete0 'undelete*' watch0
             __fish_complete_path $token
         case 'with*'
             __fish_complete_subcommand --fcs-skip=2

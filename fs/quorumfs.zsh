@@ -63,7 +63,8 @@ _quorumfs() {
   case $command in
   nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '3:state:(up down crash evict)') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
-  put | get | delete | undelete | watch) specs+=('1:key:_files') ;;
+  put | get | delete | watch) specs+=('1:key:_files') ;;
+  undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;
   with) specs+=('(-)1:command:_command_names -e' '*::argument:_normal') ;;
   *) specs+=('1:store:_directories') ;;

@@ -286,5 +286,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
     record->attr.ctime_ns = MAX(record->attr.ctime_ns, base->attr.ctime_ns);
   if ((request->mask & QFS_ATTR_XATTRS) && request->data != NULL)
     qfs_set_bytes(&record->xattrs, g_bytes_ref(request->data));
+  if (request->flags & QFS_SETATTR_DROP_SETID)
+    drop_privileges(record);
   put_file(txn, &name, record, event);
 }

@@ -172,7 +172,14 @@ int cli_get(int argc, char **argv) {
     return status;
   const char *path = arguments[0];
   g_autofree char *root = NULL, *key = NULL;
-  if (!cli_find_mount(path, FALSE, &root, &key) || (json && cli_is_reserved(path, key)))
+  if (!cli_find_mount(path, FALSE, &root, &key))
+    return GET_ERROR;
+  if (json && g_str_has_prefix(key, ".quorumfs/")) {
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: what is below .quorumfs has no version: leave --json out",
+             path);
+    return GET_ERROR;
+  }
+  if (json && cli_is_reserved(path, key))
     return GET_ERROR;
   return json ? print_version(path) : print_bytes(path);
 }

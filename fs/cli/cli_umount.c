@@ -134,6 +134,12 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   if (!answers && !lazy)
     return CLI_FAILED;
   const gboolean stale = answers && qfs_mountpoint_is_dead(path);
+  /* The kernel would detach the mount, and the overlay would keep the daemon at work. */
+  g_autoptr(QfsMount) overlay = lazy || stale ? NULL : qfs_mounts_find_overlay(mount);
+  if (overlay != NULL) {
+    cli_error("%s: the overlay at %s has a layer in it; unmount that first", path, overlay->path);
+    return CLI_FAILED;
+  }
   g_autofree char *options = qfs_remount_options(mount); /* of etcd they go with the mount */
   int pid = 0;
   if (answers && !stale)

@@ -19,7 +19,8 @@
 
 typedef struct {
   const char *path; /* as it was given */
-  char *at, *into;
+  char *at;
+  const char *into;
   gboolean json;
   char *root, *key;
   char *target; /* what the paths of the restore are relative to */
@@ -29,7 +30,6 @@ typedef struct {
 
 static void undelete_clear(Undelete *u) {
   g_free(u->at);
-  g_free(u->into);
   g_free(u->root);
   g_free(u->key);
   g_free(u->target);
@@ -260,6 +260,17 @@ static void stop_at_signals(void) {
   }
 }
 
+/* Who asks for a file --into a place wants that version there, and not just some file. */
+static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
+  struct stat st;
+  if (fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) ||
+      fstatat(what->to, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0)
+    return FALSE;
+  cli_fail(cli_code(EEXIST), "undelete: %s has a '%s' already: choose another directory", u->target,
+           what->path);
+  return TRUE;
+}
+
 static int restore(Undelete *u) {
   QfsRestore what = {.stays = tell_stays, .failed = tell_failed, .data = u, .stop = &stopped_by};
   u->target = g_strdup(u->into != NULL ? u->into : u->root);
@@ -271,12 +282,15 @@ static int restore(Undelete *u) {
   what.from = moment < 0 ? -1 : open_parent(dup(moment), is_by_name ? u->key : "");
   what.path = is_by_name ? name_of(u->key) : u->key;
   int status = what.from < 0 ? fail(u, u->at, errno) : CLI_OK;
+  if (status == CLI_OK && is_by_name && is_name_taken(u, &what))
+    status = CLI_FAILED;
   if (status == CLI_OK) {
     stop_at_signals();
     const QfsRestoreCounts counts = qfs_restore(&what);
     status = print_counts(u, &counts);
-    close(what.from);
   }
+  if (what.from >= 0)
+    close(what.from);
   if (stopped_by != 0) {
     cli_fail(CLI_CODE_FAILED, "undelete: interrupted; run it again for the rest");
     status = CLI_FAILED;
@@ -318,15 +332,22 @@ static int check_moment(const Undelete *u) {
 }
 
 /* "-1h" means another moment each time, so u->at becomes the name of the one that it means now. */
-static void fix_moment(Undelete *u) {
+static int fix_moment(Undelete *u) {
   g_autofree char *snapshot =
                       g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, u->at, NULL),
                   *link = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, u->at, NULL),
                   *target = access(snapshot, F_OK) != 0 ? g_file_read_link(link, NULL) : NULL;
+  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  gint64 time_s;
   if (target == NULL)
-    return;
+    return CLI_OK;
+  if (qfs_moment_time_parse(u->at, now_s, &time_s) && time_s > now_s) { /* "23:59", of last night */
+    cli_fail(CLI_CODE_USAGE, "undelete: --at %s is in the future: add the date", u->at);
+    return CLI_USAGE;
+  }
   g_free(u->at);
   u->at = g_strdup(name_of(target));
+  return CLI_OK;
 }
 
 /* Lists at/ once: that is refused where there is no past, or for this user. */
@@ -367,24 +388,25 @@ static int run(Undelete *u) {
     return CLI_FAILED;
   int status = check_access(u);
   if (status == CLI_OK && u->at != NULL)
-    fix_moment(u);
+    status = fix_moment(u);
   if (status == CLI_OK)
     status = u->at != NULL ? check_moment(u) : choose_moment(u);
   return status == CLI_OK ? restore(u) : status;
 }
 
 int cli_undelete(int argc, char **argv) {
-  g_auto(Undelete) u = {.stays = g_string_new(NULL)};
+  g_autofree char *at = NULL, *into = NULL;
+  gboolean json = FALSE;
   const GOptionEntry entries[] = {
-      {"at", 0, 0, G_OPTION_ARG_FILENAME, &u.at, "a snapshot, or a time: -1h, 2026-12-18T10:00:00Z",
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "a snapshot, or a time: -1h, 2026-12-18T10:00:00Z",
        "WHEN"},
-      {"into", 0, 0, G_OPTION_ARG_FILENAME, &u.into, "bring it back into this existing directory",
+      {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "bring it back into this existing directory",
        "DIR"},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &u.json, "print JSON, errors too", NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "PATH",
+      .arguments = "PATH...",
       .summary =
           "Brings back what is missing at PATH, as new files with their old attributes.\n"
           "What is there stays, and is listed. A file comes from the newest moment that has\n"
@@ -396,13 +418,19 @@ int cli_undelete(int argc, char **argv) {
           "Exit status: 0 nothing is missing any more, 1 something is, 2 wrong usage or\n"
           "a tree without --at.",
       .min = 1,
-      .max = 1,
+      .max = G_MAXINT,
   };
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  g_autofree char *path = from_former_directory(arguments[0]);
-  u.path = path;
-  return run(&u);
+  status = CLI_OK;
+  for (guint i = 0; arguments[i] != NULL && stopped_by == 0; i++) {
+    g_autofree char *path = from_former_directory(arguments[i]);
+    g_auto(Undelete) u = {
+        .path = path, .at = g_strdup(at), .into = into, .json = json, .stays = g_string_new(NULL)};
+    const int own = run(&u);
+    status = MAX(status, own);
+  }
+  return status;
 }

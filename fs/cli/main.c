@@ -33,7 +33,7 @@ static const char help[] =
     "compare-and-swap\n"
     "  get PATH                             print a value\n"
     "  delete PATH                          delete a key\n"
-    "  undelete PATH [--at WHEN]            bring back a deleted file or tree\n"
+    "  undelete PATH... [--at WHEN]         bring back deleted files or trees\n"
     "  status [PATH]                        is the store healthy, and what to do if not\n"
     "  nodes [PATH [N up|down|crash|evict]] the nodes; opens, closes or gives up one\n"
     "  top [-d SECONDS] [PATH]              a live view: operations, how long they take, nodes, "

@@ -177,6 +177,8 @@ QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsContro
   control->changed = changed;
   control->user_data = user_data;
   g_mutex_init(&control->sent_lock);
+  g_mutex_init(&control->rpc_lock);
+  control->rpc_others = g_array_new(FALSE, FALSE, sizeof(uid_t));
   g_queue_init(&control->sent);
   control->busiest = qfs_busiest_new(g_get_monotonic_time());
   control->events = qfs_events_new(QFS_EVENTS_BYTES_MAX, events_wake, control);
@@ -195,6 +197,8 @@ void qfs_control_free(QfsControl *control) {
   qfs_watchers_free(control->watchers);
   qfs_busiest_free(control->busiest);
   g_mutex_clear(&control->sent_lock);
+  g_mutex_clear(&control->rpc_lock);
+  g_array_unref(control->rpc_others);
   g_free(control->mountpoint);
   g_free(control->metrics_url);
   g_free(control);

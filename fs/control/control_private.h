@@ -12,7 +12,9 @@ G_BEGIN_DECLS
 
 struct QfsControl {
   gint requests[CONTROL_OPCODES]; /* atomic */
-  gint rpc_others; /* atomic: requests of users who neither mounted the store nor are root */
+  GMutex rpc_lock;
+  GArray *
+      rpc_others; /* rpc_lock; the uid_t of each request of who neither mounted the store nor is root */
   QfsOperations operations;
   QfsBusiest *busiest;
   QfsEngine *engine;
@@ -82,8 +84,9 @@ void control_sent_end(QfsControl *control, ControlSent *sent);
 
 /* control_rpc.c: one request of the command line. Calls on one object never overlap. */
 typedef struct ControlRpc ControlRpc;
-/* NULL: other users have CONTROL_RPC_OTHERS_MAX open already, each of which takes memory. */
-#define CONTROL_RPC_OTHERS_MAX 256
+/* Requests take memory. So many may be open of another user, and of all other users. */
+#define CONTROL_RPC_USER_MAX 256
+#define CONTROL_RPC_OTHERS_MAX 1024
 /* Nor do they give timestamps above this: where nothing is above, a file can't be written, and its
  * directory not renamed. */
 #define CONTROL_TIMESTAMP_OTHERS_MAX (G_MAXUINT64 - ((guint64)1 << 32))

@@ -58,12 +58,32 @@ struct ControlRpc {
 
 static void publish(ControlRpc *rpc);
 
+/* FALSE: too many are open. */
+static gboolean count_request(QfsControl *control, uid_t uid) {
+  GArray *others = control->rpc_others;
+  guint own = 0;
+  g_mutex_lock(&control->rpc_lock);
+  for (guint i = 0; i < others->len; i++)
+    own += g_array_index(others, uid_t, i) == uid;
+  const gboolean may = own < CONTROL_RPC_USER_MAX && others->len < CONTROL_RPC_OTHERS_MAX;
+  if (may)
+    g_array_append_val(others, uid);
+  g_mutex_unlock(&control->rpc_lock);
+  return may;
+}
+
+static void uncount_request(QfsControl *control, uid_t uid) {
+  guint i = 0;
+  g_mutex_lock(&control->rpc_lock);
+  while (g_array_index(control->rpc_others, uid_t, i) != uid)
+    i++;
+  g_array_remove_index_fast(control->rpc_others, i);
+  g_mutex_unlock(&control->rpc_lock);
+}
+
 ControlRpc *control_rpc_new(QfsControl *control, const QfsCaller *caller) {
-  if (!control_trusts(caller) &&
-      g_atomic_int_add(&control->rpc_others, 1) >= CONTROL_RPC_OTHERS_MAX) {
-    g_atomic_int_add(&control->rpc_others, -1);
+  if (!control_trusts(caller) && !count_request(control, caller->uid))
     return NULL;
-  }
   ControlRpc *rpc = g_new0(ControlRpc, 1);
   g_mutex_init(&rpc->lock);
   rpc->control = control;
@@ -85,7 +105,7 @@ static void destroy(ControlRpc *rpc) {
     g_bytes_unref(rpc->answer);
   g_mutex_clear(&rpc->lock);
   if (!control_trusts(&rpc->caller))
-    g_atomic_int_add(&rpc->control->rpc_others, -1);
+    uncount_request(rpc->control, rpc->caller.uid);
   g_free(rpc->caller.groups);
   g_free(rpc);
 }

@@ -29,6 +29,7 @@ void qfs_mount_free(QfsMount *mount) {
   g_free(mount->path);
   g_free(mount->type);
   g_free(mount->source);
+  g_free(mount->options);
   g_free(mount);
 }
 
@@ -53,7 +54,8 @@ static QfsMount *parse_line(const char *line) {
   mount->source = g_strcompress(fields[dash + 2]);
   const char *colon = strchr(fields[2], ':');
   mount->minor = colon != NULL ? (unsigned)strtoul(colon + 1, NULL, 10) : 0;
-  const char *user = dash + 3 < count ? strstr(fields[dash + 3], "user_id=") : NULL;
+  mount->options = g_strcompress(dash + 3 < count ? fields[dash + 3] : "");
+  const char *user = strstr(mount->options, "user_id=");
   mount->uid = user != NULL ? (unsigned)strtoul(user + strlen("user_id="), NULL, 10) : 0;
   return mount;
 }
@@ -98,6 +100,28 @@ QfsMount *qfs_mounts_find_in(const QfsMount *outer) {
     if (mount->id == outer->id)
       return NULL; /* what is older lies below it, and is hidden */
     if (strncmp(mount->path, outer->path, len) == 0 && mount->path[len] == '/')
+      return g_ptr_array_steal_index(mounts, i);
+  }
+  return NULL;
+}
+
+/* Its options are such as "lowerdir=A:B,upperdir=C". */
+static gboolean has_layer_in(const QfsMount *overlay, const char *path) {
+  g_auto(GStrv) words = g_strsplit_set(overlay->options, ",=:", -1);
+  const gsize len = strlen(path);
+  for (guint i = 0; words[i] != NULL; i++)
+    if (strncmp(words[i], path, len) == 0 && (words[i][len] == '/' || words[i][len] == '\0'))
+      return TRUE;
+  return FALSE;
+}
+
+QfsMount *qfs_mounts_find_overlay(const QfsMount *below) {
+  g_autoptr(GPtrArray) mounts = all_mounts();
+  for (guint i = mounts->len; i-- > 0;) {
+    const QfsMount *mount = g_ptr_array_index(mounts, i);
+    if (mount->id == below->id)
+      return NULL;
+    if (strcmp(mount->type, "overlay") == 0 && has_layer_in(mount, below->path))
       return g_ptr_array_steal_index(mounts, i);
   }
   return NULL;

@@ -17,6 +17,7 @@ typedef struct {
   char *path;
   char *type;
   char *source;
+  char *options;      /* of the filesystem */
   unsigned int minor; /* of the device: names the connection of a FUSE mount */
   unsigned int uid;   /* who mounted it, if it is a FUSE mount */
 } QfsMount;
@@ -32,6 +33,8 @@ GPtrArray *qfs_mounts_list(void);
 QfsMount *qfs_mounts_find(const char *path);
 /* The latest mount on a directory in `outer`, of whatever type; NULL: none. */
 QfsMount *qfs_mounts_find_in(const QfsMount *outer);
+/* The latest overlay that has a layer in `below`, as far as its options tell; NULL: none. */
+QfsMount *qfs_mounts_find_overlay(const QfsMount *below);
 /* The mount that an open file lies in, found without a question to its daemon; NULL: it is
  * detached. */
 QfsMount *qfs_mounts_find_of(int fd);

@@ -515,6 +515,8 @@ static void run_setattr(QfsCall *call) {
   request->data = acl_after_locked(call);
   if (call->mask & QFS_ATTR_SIZE)
     qfs_pages_cut_begins_locked(call, call->attr.size);
+  if ((call->mask & QFS_ATTR_SIZE) && fs->is_shared && call->uid != 0)
+    request->flags |= QFS_SETATTR_DROP_SETID; /* the kernel may not know that there are some */
   if (call->mask & QFS_ATTR_MODE)
     qfs_inode_guard_xattrs_locked(fs, inode, request);
   call->blocks = request->data != NULL;

@@ -9,6 +9,7 @@ import collections
 import ctypes
 import errno
 import hashlib
+import mmap
 import multiprocessing
 import os
 import random
@@ -20,7 +21,7 @@ LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
 ROUND_SECONDS = 0.2
 EXPLAINED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EBADF, errno.EINVAL, errno.ESTALE, errno.ENODATA, errno.ENXIO,
-             errno.ENODEV}
+             errno.ENODEV, errno.EFAULT}
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -74,6 +75,24 @@ class Caller:
 
     def do_read(self):
         os.pread(self.file(), self.length(), self.length())
+
+    def do_read_all(self):
+        with open(self.name(), "rb") as file:
+            file.read()
+
+    def do_replace(self):
+        with open(self.name(), self.draw.choice(["wb", "ab", "w+b"]), buffering=0) as file:
+            file.write(self.value())
+
+    def do_store_to_mapping(self):  # by the kernel: who stores behind a truncation gets EFAULT, and no signal
+        try:
+            with mmap.mmap(self.file(), 0) as pages, open("/dev/urandom", "rb", buffering=0) as source:
+                source.readinto(memoryview(pages)[self.length():][:100])
+        except (ValueError, PermissionError):  # empty; not open for both
+            pass
+
+    def do_copy_range(self):
+        os.copy_file_range(self.file(), self.file(), self.length(), self.length(), self.length())
 
     def do_truncate(self):
         os.truncate(self.draw.choice([self.name(), self.file()]), self.length())

@@ -23,6 +23,7 @@ if ! overlay redirect_dir=off 2>"$work/why"; then
   fi
   finish
 fi
+fails_with 1 "the overlay at $merged has a layer in it" "umount names an overlay that uses the store" "$QUORUMFS" umount "$mnt"
 umount "$merged"
 
 # Everything but times, sizes and counts of links of directories, and what git notes of times and inodes.

@@ -26,6 +26,12 @@ is "$(cat "$mnt/colour")" red "and stays"
 within 60 grep -qs red "$at/-0s/colour"
 undelete "$mnt/colour" --into "$work" >/dev/null
 is "$(cat "$work/colour")" green "--into brings the version before the present one"
+fails_with 1 "has a 'colour' already" "a name that is taken there is an error" undelete "$mnt/colour" --into "$work"
+fails_with 2 "is in the future" "and so is a time that has not come" undelete "$mnt/colour" --at 2999-01-01
+mkdir "$mnt/two" && touch "$mnt"/two/{x,y} && mkdir "$snapshots/two" && rm "$mnt"/two/{x,y}
+undelete "$mnt"/two/{x,never,y} >/dev/null 2>&1
+is "$? $(ls -m "$mnt/two")" "1 x, y" "of several paths each is tried"
+rm -r "$mnt/two" && rmdir "$snapshots/two"
 mkdir "$mnt/here" && echo final >"$mnt/here/draft"
 unmount_store
 mount_store history_step=300 || exit 1

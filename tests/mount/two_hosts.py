@@ -146,6 +146,22 @@ def capabilities(a, b):
 
 
 @case
+def truncation_of_setuid(a, b):
+    """a user's ftruncate takes away the set-uid bit that the other host has just set"""
+    if os.getuid() != 0:
+        return
+    with raw(b / "f", "w+b") as file:
+        for size in range(1, 20):
+            os.chmod(a / "f", 0o4777)
+            if os.fork() == 0:
+                os.setuid(NOBODY)
+                os.ftruncate(file.fileno(), size)
+                os._exit(0)
+            os.wait()
+            same((a / "f").stat().st_mode & 0o7777, 0o777)
+
+
+@case
 def access_list_of_open_file(a, b):
     """an open file shows the access list that the other host has set, a moment later"""
     name = "system.posix_acl_access"

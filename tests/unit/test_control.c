@@ -698,6 +698,9 @@ static void test_strangers(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(error, ==, 0);
   g_assert_null(open_as(fixture, "rpc", O_RDWR, stranger, &error));
   g_assert_cmpint(error, ==, EBUSY);
+  file = open_as(fixture, "rpc", O_RDWR, stranger + 1, &error);
+  g_assert_nonnull(file); /* one user keeps no other out */
+  qfs_control_close(file);
   for (gsize i = 0; i < G_N_ELEMENTS(many); i++)
     qfs_control_close(many[i]);
   qfs_control_close(open_root(fixture, "rpc", O_RDWR));

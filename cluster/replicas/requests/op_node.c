@@ -11,6 +11,9 @@ static void node_wait(QfsCoordinator *c, QfsOp *op) {
 }
 
 static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
+  if (peer->wanted && !peer->evicted)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s on request", peer->index,
+            crash ? "crashes" : "goes down");
   peer->wanted = FALSE;
   peer->crashed = crash;
   g_clear_pointer(&peer->reason, g_free);
