@@ -131,18 +131,21 @@ class Caller:
 def work(directory, calls, seed):
     os.chdir(f"{top}/{directory}")
     caller, errors, n = Caller(directory, seed), collections.Counter(), 0
+    # The kernel tells the next writer by EIO that a mapping of a replaced file was not written back.
+    loses_pages = "do_store_to_mapping" in calls and {"do_put", "do_delete"} & set(calls)
+    explained = EXPLAINED | ({errno.EIO} if loses_pages else set())
     until = time.monotonic() + ROUND_SECONDS
     while time.monotonic() < until or n < 10:
         call, n = caller.draw.choice(calls), n + 1
         try:
             getattr(caller, call)()
         except OSError as error:
-            errors[f"{call}: {errno.errorcode[error.errno]}"] += error.errno not in EXPLAINED
+            errors[f"{call}: {errno.errorcode[error.errno]}"] += error.errno not in explained
     for file in set(caller.files) - {NO_FILE}:
         try:
             os.close(file)
         except OSError as error:
-            errors[f"close: {errno.errorcode[error.errno]}"] += error.errno not in EXPLAINED
+            errors[f"close: {errno.errorcode[error.errno]}"] += error.errno not in explained
     return +errors, n
 
 
