@@ -2,7 +2,7 @@
  *
  * An entry: STARTING -> ARMED -> SERVING -> (WAITING for its answer ->) ARMED ... -> ENDED
  *
- * Each queue has a lock of its own. The *keeper* thread makes threads by U2 and U3.
+ * Each queue has a lock of its own. The *keeper* thread makes threads by U2 and U3, and prods by U4.
  */
 #include "fs/kernel/uring.h"
 
@@ -22,6 +22,8 @@
 /* The keeper looks each RESCUE_US for so long after a request. */
 #define ACTIVE_US 10000
 #define EARLIER_US 100000
+/* A prod keeps umount(8) out for a moment. Mostly a commit comes before this, and none is needed. */
+#define PROD_AFTER_US 50000
 /* A prod that has not come after so long has not found the mount. */
 #define PROD_US G_USEC_PER_SEC
 #define HANG_UP_US G_USEC_PER_SEC
@@ -82,6 +84,7 @@ struct Queue {
   GPtrArray *entries;       /* lock */
   guint in_state[N_STATES]; /* lock: of these */
   gint64 registered_us;     /* lock: its latest entry but for the first; 0: none */
+  gboolean is_prodded;      /* lock: since then */
   gint64 taken_us;          /* lock: when a request, or a new thread, last came */
   gint64 emptied_us;        /* lock: no request waited in it that was sent until then */
 };
@@ -363,8 +366,9 @@ static gboolean arm_first(Thread *thread) {
     io_uring_submit(&thread->ring);
     g_mutex_lock(&entry->queue->lock);
     entry->queue->registered_us = g_get_monotonic_time();
+    entry->queue->is_prodded = FALSE;
     g_mutex_unlock(&entry->queue->lock);
-    uring->hooks.prod(uring->hooks.data);
+    tell(uring, &uring->keeper_wake);
   }
   return TRUE;
 }
@@ -505,6 +509,26 @@ static Entry *held_up_locked(const Queue *queue, gint64 now_us) {
   return NULL;
 }
 
+/* U4. */
+static gboolean lacks_prod_locked(const Queue *queue) {
+  return queue->registered_us > queue->emptied_us && !queue->is_prodded;
+}
+
+static void prod_if_due(Queue *queue) {
+  QfsUring *uring = queue->uring;
+  g_mutex_lock(&queue->lock);
+  const gboolean is_due =
+      lacks_prod_locked(queue) && (wanted_us(uring) >= queue->emptied_us ||
+                                   g_get_monotonic_time() - queue->registered_us >= PROD_AFTER_US);
+  queue->is_prodded |= is_due;
+  g_mutex_unlock(&queue->lock);
+  if (!is_due)
+    return;
+  move_to_processor(queue);
+  uring->hooks.prod(uring->hooks.data);
+  sched_setaffinity(0, sizeof uring->allowed, &uring->allowed);
+}
+
 static void keep_queue(Queue *queue) {
   const gint64 now_us = g_get_monotonic_time();
   g_mutex_lock(&queue->lock);
@@ -515,6 +539,7 @@ static void keep_queue(Queue *queue) {
     add_thread(held_up);
   else if (needs_entry && !g_atomic_int_get(&queue->uring->is_stopped))
     add_entry(queue);
+  prod_if_due(queue);
 }
 
 static gboolean is_at_rest(QfsUring *uring) {
@@ -523,8 +548,8 @@ static gboolean is_at_rest(QfsUring *uring) {
   for (guint i = 0; rests && i < uring->n_queues; i++) {
     Queue *queue = &uring->queues[i];
     g_mutex_lock(&queue->lock);
-    rests =
-        queue->in_state[ARMED] > 0 && queue->in_state[SERVING] == 0 && queue->taken_us < since_us;
+    rests = queue->in_state[ARMED] > 0 && queue->in_state[SERVING] == 0 &&
+            queue->taken_us < since_us && !lacks_prod_locked(queue);
     g_mutex_unlock(&queue->lock);
   }
   return rests;

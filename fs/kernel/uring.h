@@ -10,8 +10,8 @@
  *  U2. A thread whose answer comes later waits for it. Its queue gets another thread, as does one
  *      whose threads have all been busy for a millisecond. Threads end only with the mount.
  *  U3. If the answer is there and the thread is held up, a new thread takes its entry over.
- *  U4. A new entry gets no request that waits already: only a commit fetches those. So somebody
- *      must send one more request on that processor (`prod`).
+ *  U4. A new entry gets no request that waits already: only a commit fetches those. So unless a
+ *      commit soon finds the queue empty, somebody sends one more request on that processor (`prod`).
  * The queues have no common order. Who needs one asks for it: qfs_uring_wait_for_earlier.
  *
  * Threading: any thread, but for new, start, stop, hang_up and free, which come in this order.
