@@ -428,6 +428,8 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
       c->view_dirty = TRUE;
     }
     return FALSE;
+  case QFS_BUSY: /* a record came before its patch */
+    return FALSE;
   case QFS_NO_SPACE:
     if (!brings_data(reply->type)) {
       c->full |= QFS_NODE_BIT(peer->index);

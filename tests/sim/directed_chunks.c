@@ -139,6 +139,31 @@ static void test_deleted_while_full(void) {
   hand_free(hand);
 }
 
+static void test_patch_deleted_while_full(void) {
+  /* No node has room for a patch, whose record went with it. The value can be deleted all the same,
+   * and the patch does not come afterwards. */
+  Hand *hand = hand_new(3, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
+  hand->full = qfs_set_all(3);
+  hand->full_types = HAND_TYPE(CHUNKS);
+  QfsRequest *patch = hand_put_request("key", "patch");
+  patch->flags = QFS_WRITE_PATCH;
+  patch->offset = 10;
+  hand_submit(hand, patch);
+  hand_run(hand, HAND_SECOND / 10);
+  g_assert_false(hand_is_answered(patch));
+  g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
+  hand_run_until(hand, hand_has_no_chunks, GUINT_TO_POINTER(1));
+  hand->full = 0;
+  hand_wait(hand, patch);
+  hand_settle(hand, qfs_set_all(3));
+  hand_assert_value(hand, "key", NULL);
+  for (guint i = 1; i <= 3; i++)
+    g_assert_true(hand_has_no_chunks(hand, GUINT_TO_POINTER(i)));
+  hand_free(hand);
+}
+
 static void test_note(void) {
   /* That a value was read is noted while a write of it is on its way: not before that, for nobody
    * is told of a note. */
@@ -241,6 +266,7 @@ void directed_chunks_add(void) {
   g_test_add_func("/chunks/of-a-write-that-was-given-up", test_given_up);
   g_test_add_func("/chunks/of-a-value-deleted-before-they-found-room", test_deleted_while_full);
   g_test_add_func("/chunks/of-a-value-renamed-and-deleted-before-they-found-room", test_obsolete);
+  g_test_add_func("/chunks/a-patch-deleted-before-it-found-room", test_patch_deleted_while_full);
   g_test_add_func("/chunks/linked-before-the-power-goes", test_linked_before_power);
   g_test_add_func("/chunks/renamed-before-the-power-goes", test_renamed_before_power);
   g_test_add_func("/chunks/note-of-reading-beside-a-write", test_note);

@@ -256,6 +256,7 @@ static gboolean attempt(QfsNode *node, QfsMessage **requests, guint n, GPtrArray
   if (node->in_transaction)
     node->replica->ops->rollback(node->replica);
   node->in_transaction = FALSE;
+  node->last_chunk_seq = 0;
   if (ok && BROKEN(failed_commit_answered)) {
     g_clear_error(error);
     return TRUE;

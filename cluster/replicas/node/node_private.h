@@ -23,6 +23,7 @@ struct QfsNode {
   char *quarantine;    /* why what lies beside the replica was quarantined; NULL: nothing does */
   gboolean is_quarantine_new;   /* ... by this process */
   guint64 space;                /* bytes that may be written before the disk is asked again */
+  guint64 last_chunk_seq;       /* operation of the last chunk row that was put; 0: not known */
   guint64 grace_used;           /* bytes of overdue copies that were taken since the disk is full */
   gboolean is_tight;            /* the disk was full: the log is to be moved and given back */
   gboolean corrupt;             /* the failure was damage to what is stored */

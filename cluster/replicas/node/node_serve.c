@@ -127,6 +127,11 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessa
 
 static gboolean serve_apply(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                             GError **error) {
+  if (request->patch_seq != 0 && request->patch_seq != node->last_chunk_seq &&
+      !BROKEN(record_before_its_patch)) {
+    reply->status = QFS_BUSY;
+    return TRUE;
+  }
   for (guint i = 0; request->records != NULL && i < request->records->len; i++)
     if (!apply_one(node, g_ptr_array_index(request->records, i), request, error))
       return FALSE;
@@ -334,9 +339,12 @@ static gboolean serve_walk(QfsNode *node, const QfsMessage *request, QfsMessage 
 
 static gboolean serve_chunks(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  for (guint i = 0; request->chunks != NULL && i < request->chunks->len; i++)
-    if (!node->replica->ops->chunk_put(node->replica, g_ptr_array_index(request->chunks, i), error))
+  for (guint i = 0; request->chunks != NULL && i < request->chunks->len; i++) {
+    const QfsChunk *chunk = g_ptr_array_index(request->chunks, i);
+    if (!node->replica->ops->chunk_put(node->replica, chunk, error))
       return FALSE;
+    node->last_chunk_seq = chunk->seq;
+  }
   return TRUE;
 }
 

@@ -98,6 +98,9 @@ typedef struct {
   /* APPLY: its record takes the place of a longer value, and is stored like a delete also where a
    * disk is full */
   gboolean makes_space;
+  /* APPLY: the operation of a patch that was sent right before and is not answered yet; 0: none. A
+   * node whose last chunk row is not that patch does nothing, and answers QFS_BUSY */
+  guint64 patch_seq;
   /* requests: others have what it brings, or its chunks are stored: it may use space that is kept
    * for that */
   gboolean is_overdue;

@@ -71,11 +71,13 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
   QfsNodeSet lack = write->obsolete && !BROKEN(obsolete_not_held) ? lack_newer(c, write) : 0;
   if (write->message->type == QFS_MESSAGE_INTENT)
     return 0; /* it is no change yet */
+  /* Whether it has the record's own patch, the node checks. */
+  const guint64 before = write->message->patch_seq != 0 ? write->message->patch_seq : write->seq;
   for (guint i = 0; records != NULL && i < records->len; i++)
     lack |= BROKEN(record_before_chunks)
                 ? 0
                 : qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object,
-                                                  write->seq);
+                                                  before);
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     if (is_part_of(write, intent)) /* it goes to the same nodes */

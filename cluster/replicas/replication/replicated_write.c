@@ -298,8 +298,10 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   }
   write->outstanding &= ~QFS_NODE_BIT(peer->index);
   if (!qfs_peer_reply_ok(c, peer, reply)) {
-    if (reply->status == QFS_STALE && c->view_stable && reply->epoch <= c->epoch_seen)
-      write_send(c, write); /* an old copy of it was refused */
+    /* an old copy of it was refused, or one that came before its patch */
+    if (c->view_stable && (reply->status == QFS_BUSY ||
+                           (reply->status == QFS_STALE && reply->epoch <= c->epoch_seen)))
+      write_send(c, write);
     if (reply->status == QFS_NO_SPACE) {
       write->full |= QFS_NODE_BIT(peer->index);
       if (reply->stats.disk_total != 0)
@@ -371,6 +373,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   QFS_ANNOUNCE(write_sent, c, message);
   qfs_settle_dirty(c);
   write_send(c, write);
+  message->patch_seq = 0; /* who gets it later has answered the patch */
   qfs_rest_end(c, message->durable);
   return write;
 }
@@ -548,7 +551,8 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
   make_obsolete(c, &c->writes.retained, id);
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
-    if (!write->quorum)
+    /* They may yet be taken back; a patch whose record was sent may not. */
+    if (!write->quorum && (write->on_refused != NULL || BROKEN(patch_after_discard)))
       continue;
     /* who becomes a holder later gets the record, and these before it */
     write->acked |= qfs_write_targets(c, write);

@@ -138,6 +138,7 @@ void qfs_commit_record(QfsTransaction *t) {
    * space. */
   const gboolean has_chunks = t->chunks.rows != NULL;
   message->is_overdue = has_chunks || t->txn.is_promised;
+  message->patch_seq = t->chunks.patch_seq;
   message->makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
   qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
                   record_on_quorum, record_complete, has_chunks ? NULL : record_refused);

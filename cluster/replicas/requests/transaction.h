@@ -28,9 +28,10 @@ typedef struct {
   QfsClaims claims;
 
   struct {
-    guint64 number;   /* of the write */
-    GPtrArray *rows;  /* QfsChunk that are made so far; once sent, without their data */
-    guint unanswered; /* messages */
+    guint64 number;    /* of the write */
+    GPtrArray *rows;   /* QfsChunk that are made so far; once sent, without their data */
+    guint unanswered;  /* messages */
+    guint64 patch_seq; /* of the only row, if the record goes right behind it; else 0 */
     gboolean may_patch, is_refused;
   } chunks;
 

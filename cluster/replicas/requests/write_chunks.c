@@ -5,6 +5,10 @@
  * The record is the commit point: a chunk is nobody's until a record has its number among its
  * spans. Where the request allows it, a chunk that changes in part is neither read nor sent: a
  * patch is (record.h R5).
+ *
+ * A single patch does not wait for its quorum: the record follows it at once, so that a node takes
+ * both in one turn. No node takes the record without the patch (message.h, patch_seq). So a quorum of
+ * the record is one of the patch.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
@@ -113,6 +117,24 @@ static void message_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   message_ended(c, data);
 }
 
+/* The message has the rows; later steps need their names. */
+static void keep_names(GPtrArray *rows, guint from, guint end) {
+  for (guint i = from; i < end; i++) {
+    rows->pdata[i] = g_memdup2(rows->pdata[i], sizeof(QfsChunk));
+    ((QfsChunk *)rows->pdata[i])->data = NULL;
+  }
+}
+
+/* Like its record, the patch is not taken back: it waits for space. */
+static void send_patch_and_record(QfsTransaction *t, gboolean durable) {
+  GPtrArray *patch = qfs_chunks_new();
+  g_ptr_array_add(patch, t->chunks.rows->pdata[0]);
+  const QfsObjectId object = t->txn.writes[0].record->object;
+  t->chunks.patch_seq = qfs_object_send_chunks(t->c, object, patch, durable, NULL, NULL, NULL)->seq;
+  keep_names(t->chunks.rows, 0, 1);
+  qfs_commit_record(t);
+}
+
 static void send_chunks(QfsTransaction *t) {
   const QfsRecord *record = t->txn.writes[0].record;
   const gboolean durable = t->c->config.sync || t->txn.is_durable || qfs_record_is_away(record);
@@ -122,6 +144,10 @@ static void send_chunks(QfsTransaction *t) {
   t->c->chunks.open_writes++;
   for (guint i = 0; i < rows->len; i++)
     t->op->request->is_patched |= ((const QfsChunk *)rows->pdata[i])->is_patch;
+  if (rows->len == 1 && t->op->request->is_patched && !qfs_record_is_away(record)) {
+    send_patch_and_record(t, durable);
+    return;
+  }
   t->chunks.unanswered = (rows->len + CHUNKS_PER_MESSAGE - 1) / CHUNKS_PER_MESSAGE;
   for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
     const guint end = MIN(rows->len, from + CHUNKS_PER_MESSAGE);
@@ -130,10 +156,7 @@ static void send_chunks(QfsTransaction *t) {
       g_ptr_array_add(part, rows->pdata[i]);
     qfs_object_send_chunks(t->c, record->object, part, durable, qfs_op_ref(t->op),
                            message_on_quorum, message_refused);
-    for (guint i = from; i < end; i++) { /* the message has the rows; give_up needs their names */
-      rows->pdata[i] = g_memdup2(rows->pdata[i], sizeof(QfsChunk));
-      ((QfsChunk *)rows->pdata[i])->data = NULL;
-    }
+    keep_names(rows, from, end);
   }
 }
 
