@@ -149,7 +149,13 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   /* else somebody only asks for it, too */
   const gboolean is_changing = key != NULL && (key->have_base || !fetch->any);
   if (is_changing || !majority_is_enough(c, fetch)) {
-    fetch_unknown(c, fetch);
+    /* A whole holder that was mute has answered: it can be read again. */
+    const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered & ~qfs_peers_mute(c) &
+                            ~fetch->failed & ~fetch->absent_at;
+    if (back != 0 && !BROKEN(holder_stays_mute))
+      fetch_step(c, fetch);
+    else
+      fetch_unknown(c, fetch);
     return;
   }
   if (!qfs_can_write(c)) {
