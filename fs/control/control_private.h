@@ -13,8 +13,8 @@ G_BEGIN_DECLS
 struct QfsControl {
   gint requests[CONTROL_OPCODES]; /* atomic */
   GMutex rpc_lock;
-  GArray *
-      rpc_others; /* rpc_lock; the uid_t of each request of who neither mounted the store nor is root */
+  /* rpc_lock: the uid_t of each request of a user who neither mounted the store nor is root */
+  GArray *rpc_others;
   QfsOperations operations;
   QfsBusiest *busiest;
   QfsEngine *engine;

@@ -15,8 +15,9 @@
  *   O2. A handle that only writes, or appends, and an OPEN for one, goes on with the file that
  *       has the name now: `>>` into a log does not end when somebody puts the log. The kernel takes
  *       such a handle for one of the former inode: an open with O_TRUNC empties the pages of that
- *       one, and waits for its readers, too; and each WRITE must tell the kernel that the size of the new
- *       inode has changed. A handle never goes on with another file than its own, and an OPEN only if the caller owns that file, or is root.
+ *       one, and waits for its readers, too. So each WRITE must tell the kernel that the new inode
+ *       has changed. A handle never goes on with another file than its own, and an OPEN only if
+ *       the caller owns that file, or is root.
  *
  *   O3. An open(2) that fails with ESTALE is tried again by the kernel once. So for a while after
  *       that files which are removed in this directory are kept as if they were open.

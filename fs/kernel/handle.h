@@ -42,7 +42,7 @@ struct QfsHandle {
   pid_t thread;       /* which opened it, or wrote last; 0: unknown */
   gboolean cached;    /* constant: it reads and writes by way of the page cache */
   gboolean truncates; /* constant: O_TRUNC, a replacing writer until its release */
-  /* O_TRUNC with O_RDWR, until the handle is used: open(2) may still be about to set the size to 0 */
+  /* O_TRUNC with O_RDWR, until the handle is used: open(2) may yet set the size to 0 */
   gboolean is_opening;
   gboolean follows;        /* the kernel takes it for a handle of another inode (former.h O2) */
   QfsControlFile *control; /* constant, owned */
