@@ -11,8 +11,8 @@
 
 /* ---- helpers ---- */
 
-static Hand *hand_with_past(guint history_s) {
-  Hand *hand = hand_new(5, 3);
+static Hand *hand_of_past(guint replicas, guint history_s) {
+  Hand *hand = hand_new(5, replicas);
   hand_kill(hand);
   hand->config.has_past = TRUE;
   hand->config.history_s = history_s;
@@ -20,6 +20,10 @@ static Hand *hand_with_past(guint history_s) {
   g_assert_true(hand_start(hand));
   hand_settle(hand, ALL);
   return hand;
+}
+
+static Hand *hand_with_past(guint history_s) {
+  return hand_of_past(3, history_s);
 }
 
 static gboolean is_answered(Hand *hand, gconstpointer request) {
@@ -585,7 +589,67 @@ static void test_late_reader(void) {
   hand_free(hand);
 }
 
+static gboolean has_sent_more_to_4(Hand *hand, gconstpointer applies) {
+  return hand->sent[4][QFS_MESSAGE_APPLY] > GPOINTER_TO_UINT(applies);
+}
+
+static void test_void_moment(void) {
+  /* Only node 4 gets the record of an automatic moment, and a start does without it. Then all nodes
+   * of that start are evicted. What else node 4 has counts again, but not the moment. */
+  Hand *hand = hand_of_past(5, 3600);
+  put(hand, "key", "value");
+  hand_run(hand, STEP_US / 2);
+  for (guint node = 1; node <= 5; node++)
+    hand_lose(hand, node, node != 4 ? HAND_TYPE(APPLY) : 0);
+  hand_run_until(hand, has_sent_more_to_4, GUINT_TO_POINTER(hand->sent[4][QFS_MESSAGE_APPLY]));
+  hand_run(hand, HAND_SECOND / 100);
+  hand_kill(hand);
+  for (guint node = 1; node <= 5; node++) /* 2 and 4 learn the next view, and do not catch up */
+    hand_lose(hand, node, node % 2 == 0 ? HAND_TYPE(INTENTS) | HAND_TYPE(SCAN_RECORDS) : 0);
+  hand->away = NODES(2, 4);
+  g_assert_true(hand_start(hand));
+  const guint before = count_moments(hand);
+  hand->away = 0;
+  hand_run(hand, HAND_SECOND);
+  hand_take_away(hand, 5);
+  hand_run(hand, HAND_SECOND / 10);
+  hand_kill(hand);
+  hand_lose(hand, 2, 0);
+  hand_lose(hand, 4, 0);
+  hand->away = NODES(1, 3, 5);
+  g_assert_false(hand_start(hand));
+  hand_replace(hand, NODES(1, 3, 5));
+  hand_settle(hand, ALL);
+  g_assert_cmpuint(count_moments(hand), ==, before);
+  hand_free(hand);
+}
+
+static void test_scrub_beside_garbage(void) {
+  /* A past version that no moment shows waits for the sweep. One holder has discarded a chunk of it
+   * already: a scrub does not give that back. */
+  Hand *hand = hand_with_past(0);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)), *value = g_strnfill(SIZE, 'v');
+  put(hand, key, value);
+  snapshot(hand, "before");
+  patch(hand, key, 0, "first");
+  hand_settle(hand, ALL);
+  for (guint node = 1; node <= 5; node++)
+    hand_lose(hand, node, HAND_TYPE(WALK) | (node != 3 ? HAND_TYPE(DISCARD) : 0));
+  end_snapshot(hand, "before");
+  const guint chunks = (guint)g_tree_nnodes(hand->node[3].disk->chunks);
+  patch(hand, key, 0, "second");
+  g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)), ==, QFS_OK);
+  hand_run(hand, 2 * HAND_SECOND);
+  g_assert_cmpuint(g_tree_nnodes(hand->node[3].disk->chunks), ==, chunks - 1);
+  g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  g_assert_cmpuint(hand->sent[3][QFS_MESSAGE_REPAIR], ==, 0);
+  hand_free(hand);
+}
+
 void directed_past_add(void) {
+  g_test_add_func("/past/a-void-moment-stays-gone", test_void_moment);
+  g_test_add_func("/past/a-scrub-beside-an-uncollected-version", test_scrub_beside_garbage);
   g_test_add_func("/past/as-the-table-in-memory", test_as_the_table);
   g_test_add_func("/past/reading-keeps-nothing", test_reading_keeps_nothing);
   g_test_add_func("/past/write-before-moments-are-known", test_write_before_moments_are_known);
