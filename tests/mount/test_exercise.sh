@@ -55,6 +55,7 @@ while read -r known size; do
 done <<END
 410107 400000
 1050880027 30000
+327943401 400000
 END
 
 run mounts --seed $((seed + 4000)) --seeds $(((seeds + 1) / 2)) --remount "$work/remount"

@@ -19,8 +19,10 @@ G_BEGIN_DECLS
 typedef struct {
   int fd;
   int flags;
-  Node *node;     /* referenced */
-  guint64 offset; /* where read(2) and write(2) go on */
+  Node *node;       /* referenced */
+  guint64 offset;   /* where read(2) and write(2) go on */
+  guint64 read_to;  /* where its last read ended */
+  GBytes *replaced; /* the value that a `>` has replaced since; NULL: none */
 } Open;
 
 typedef struct {

@@ -16,6 +16,7 @@ void close_one(Exercise *e, guint index) {
   if (close(open->fd) != 0)
     differ(e, "close: %s", g_strerror(errno));
   node_unref(open->node);
+  g_clear_pointer(&open->replaced, g_bytes_unref);
   g_free(open);
 }
 
@@ -205,6 +206,14 @@ static void write_open(Exercise *e) {
   compare_node(e, node);
 }
 
+static void note_replaced(Exercise *e, const Node *node) {
+  for (guint i = 0; i < e->open->len; i++) {
+    Open *open = g_ptr_array_index(e->open, i);
+    if (open->node == node && !writes(open) && open->read_to > 0 && open->replaced == NULL)
+      open->replaced = g_bytes_new(node->bytes->data, node->bytes->len);
+  }
+}
+
 /* `>`: what is there is replaced by what is written, by one write or several. */
 static void replace_file(Exercise *e) {
   Node *dir = any_dir(e);
@@ -231,6 +240,7 @@ static void replace_file(Exercise *e) {
       there != NULL ? node_ref(there->node) : model_node_new(e->model, S_IFREG | 0644, e->now_ns);
   if (there == NULL)
     model_link(e->model, dir, text, node, e->now_ns);
+  note_replaced(e, node);
   node_resize(node, 0);
   node_written(node, e->now_ns);
   for (guint i = 0; i < pieces; i++) {
@@ -262,6 +272,17 @@ static void append_file(Exercise *e) {
 
 /* --- read --- */
 
+/* files.md: who is in the middle of a value that a `>` replaces may get the old one to its end. */
+static gboolean goes_on_with_replaced(const Open *open, guint64 offset, gsize len,
+                                      const guint8 *bytes, gssize got) {
+  if (open->replaced == NULL || offset != open->read_to)
+    return FALSE;
+  gsize size;
+  const guint8 *old = g_bytes_get_data(open->replaced, &size);
+  const gsize wanted = offset >= size ? 0 : MIN(len, size - offset);
+  return got == (gssize)wanted && (wanted == 0 || memcmp(bytes, old + offset, wanted) == 0);
+}
+
 static void read_open(Exercise *e) {
   Open *open = any_open(e);
   if (open == NULL || !reads(open))
@@ -277,12 +298,16 @@ static void read_open(Exercise *e) {
   const gssize result =
       positioned ? pread(open->fd, bytes, len, (off_t)offset) : read(open->fd, bytes, len);
   node->atime.state = STAMP_UNKNOWN;
-  if (result < 0 || (gsize)result != wanted)
-    differ(e, "read: %zd and not %zu, %s", result, wanted, g_strerror(errno));
-  if (wanted > 0 && memcmp(bytes, node->bytes->data + offset, wanted) != 0)
-    differ(e, "read: other bytes");
+  if (!goes_on_with_replaced(open, offset, len, bytes, result)) {
+    g_clear_pointer(&open->replaced, g_bytes_unref);
+    if (result < 0 || (gsize)result != wanted)
+      differ(e, "read: %zd and not %zu, %s", result, wanted, g_strerror(errno));
+    if (wanted > 0 && memcmp(bytes, node->bytes->data + offset, wanted) != 0)
+      differ(e, "read: other bytes");
+  }
+  open->read_to = offset + (guint64)result;
   if (!positioned)
-    open->offset = offset + wanted;
+    open->offset = open->read_to;
 }
 
 static void seek_open(Exercise *e) {
