@@ -58,6 +58,10 @@ struct QfsCall {
   gboolean holding;  /* inode->blocked, and target's, are raised: qfs_call_hold_unlock */
   QfsStatus failure; /* what a publication on behalf of this call came to */
 
+  /* handle.h H4 */
+  guint64 last_closing;        /* fs->last_closing when it came */
+  QfsCallRun start, run_later; /* what it does after the wait; `run` from then on */
+
   /* Arguments and progress of the operation; owned by the call. */
   QfsInode *inode, *target, *dir, *dir2;
   QfsHandle *handle; /* referenced: its RELEASE may come before the end of an interrupted call */

@@ -97,6 +97,8 @@ struct QfsFs {
   guint64 generation;   /* lock: raised when a record may have changed behind an answer under way */
   gint64 last_birth_ns; /* lock: birth times are unique */
   GQueue pending;       /* lock: of QfsInode: created, not yet published */
+  GQueue closings;      /* lock: of QfsHandle: closed, and being published; oldest first */
+  guint64 last_closing; /* lock: the number of the newest one (handle.h H4) */
   gboolean creations_armed; /* lock: a timer looks for those that stay empty */
   GQueue dirty_dirs;  /* lock: directories whose times are not yet stored; each holds a reference */
   GQueue crowd;       /* lock: of QfsInode: files that the kernel knows, by age (name_limit.h) */

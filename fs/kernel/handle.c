@@ -15,6 +15,7 @@ QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind,
   handle->flags = flags;
   handle->link.data = handle;
   handle->before_link.data = handle;
+  handle->closing_link.data = handle;
   g_queue_push_tail_link(&inode->handles, &handle->link);
   return handle;
 }
@@ -39,6 +40,8 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
   if (handle->owes && !handle->failed && !handle->first_write) {
     handle->announced = TRUE;
     handle->inode->blocked++;
+    handle->closing = ++fs->last_closing;
+    g_queue_push_tail_link(&fs->closings, &handle->closing_link);
   }
   g_mutex_unlock(&fs->lock);
 }
@@ -111,6 +114,8 @@ static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   QfsInode *inode = handle->inode;
   pins = qfs_meeting_closed_locked(fs, handle, pins);
   g_queue_unlink(&inode->handles, &handle->link);
+  if (handle->announced)
+    g_queue_unlink(&fs->closings, &handle->closing_link);
   qfs_handle_set_owes_locked(fs, handle, FALSE);
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   qfs_inode_trim_locked(inode);
@@ -379,6 +384,37 @@ void qfs_creation_publish_later_locked(QfsFs *fs) {
     return;
   fs->creations_armed = TRUE;
   qfs_timer_add(fs->timer, g_get_monotonic_time() + QFS_CREATION_US / 4, creations_due, fs);
+}
+
+/* H4. Lock held, released. */
+static void start_or_park_unlock(QfsCall *call) {
+  const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
+  if (oldest != NULL && oldest->closing <= call->last_closing) {
+    qfs_call_park_locked(call, oldest->inode, 0);
+    g_mutex_unlock(&call->fs->lock);
+    return;
+  }
+  g_mutex_unlock(&call->fs->lock);
+  call->run = call->run_later;
+  call->start(call);
+}
+
+static void run_after_closings(QfsCall *call) {
+  g_mutex_lock(&call->fs->lock);
+  start_or_park_unlock(call);
+}
+
+void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
+  if (g_atomic_int_get(&call->fs->debts) == 0) { /* the usual case, without the lock */
+    start(call);
+    return;
+  }
+  call->start = start;
+  call->run_later = call->run;
+  call->run = run_after_closings;
+  g_mutex_lock(&call->fs->lock);
+  call->last_closing = call->fs->last_closing;
+  start_or_park_unlock(call);
 }
 
 gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what) {

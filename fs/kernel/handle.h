@@ -19,6 +19,8 @@
  *       on purpose. Its first read(2) pins anew what who opens the file then would get; a later
  *       pass pins the newest version. The pin ends when its sequential pass reached the end,
  *       reads elsewhere, or pauses for QFS_PIN_US.
+ *   H4. The kernel sends RELEASE after close(2) has returned. A change that comes after that RELEASE
+ *       waits until its publication has ended, whichever file it changes.
  *
  * Threading: fields by fs->lock; functions as named.
  */
@@ -61,6 +63,8 @@ struct QfsHandle {
   gboolean failed;    /* the last REPLACE failed: the old value stays */
   gboolean closed;    /* its RELEASE was read */
   gboolean announced; /* ... and inode->blocked is held for its publication */
+  guint64 closing;    /* ... its number among those that were (H4) */
+  GList closing_link; /* ... in fs->closings */
   guint flushes;      /* of a shared store: close(2) of it, or of a duplicate */
   gint64 opened_us;   /* constant, monotonic */
 
@@ -136,6 +140,10 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
 /* Created files that nobody has written to for QFS_CREATION_US are published empty: lock files, and
  * others that stay so. */
 void qfs_creation_publish_later_locked(QfsFs *fs);
+
+/* H4: the beginning of each operation that changes or syncs something. Calls `start` at once, or
+ * parks the call until then. Takes the lock. */
+void qfs_call_start_change(QfsCall *call, QfsCallRun start);
 
 typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsPublish;
 

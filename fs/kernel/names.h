@@ -43,6 +43,10 @@ void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key,
  * the engine says of the file now, or NULL. */
 void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep,
                                  QfsRecord *left, guint64 generation);
+/* N3, of an inode that a request has held. `inode` may be NULL. */
+static inline gboolean qfs_inode_has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
+  return inode != NULL && !inode->named && !fs->is_shared;
+}
 guint qfs_inode_nlink_locked(const QfsInode *inode);
 
 /* A LINK's file, if its inode is known; not referenced. */

@@ -37,24 +37,37 @@ static gboolean is_target_open(QfsFs *fs, const struct fuse_rename_in *rename, g
   return is_open(fs, rename->newdir, from + strlen(from) + 1);
 }
 
+/* A WRITE publishes what its own handle owes. */
+static gboolean others_have_debts(QfsFs *fs, const struct fuse_write_in *write) {
+  if (!has_debts(fs))
+    return FALSE;
+  const QfsHandle *handle = (const QfsHandle *)(gsize)write->fh;
+  g_mutex_lock(&fs->lock);
+  const gboolean have = fs->debts > (handle->owes ? 1 : 0);
+  g_mutex_unlock(&fs->lock);
+  return have;
+}
+
 gboolean qfs_request_needs_order(QfsFs *fs, gconstpointer request) {
   const struct fuse_in_header *header = request;
   gconstpointer body = header + 1;
   const struct fuse_setattr_in *setattr = body;
+  const struct fuse_open_in *open = body;
   switch (header->opcode) {
   case FUSE_RELEASE:
   case FUSE_RELEASEDIR:
   case FUSE_LOOKUP:
-  case FUSE_CREATE:
   case FUSE_STATFS:
-  case FUSE_WRITE: /* it publishes what others owe */
     return FALSE;
+  case FUSE_WRITE:
+    return others_have_debts(fs, body);
   case FUSE_OPEN:
+    return is_written(fs, header->nodeid) || ((open->flags & O_TRUNC) != 0 && has_debts(fs));
   case FUSE_GETATTR:
   case FUSE_READ:
     return is_written(fs, header->nodeid);
   case FUSE_SETATTR:
-    return setattr->valid & FATTR_SIZE ? is_written(fs, header->nodeid) : has_debts(fs);
+    return has_debts(fs) || ((setattr->valid & FATTR_SIZE) != 0 && is_written(fs, header->nodeid));
   case FUSE_GETXATTR: /* the kernel asks for capabilities before a write */
     return !g_str_has_prefix((const char *)body + sizeof(struct fuse_getxattr_in), "security.") &&
            has_debts(fs);

@@ -6,7 +6,7 @@
  * requests. So a request waits only if it is about
  *   - the bytes or the size of a file that is open for writing;
  *   - a name that is taken from a file which is open;
- *   - anything else but one file, while an emptied file is not published yet (handle.h H1).
+ *   - any change, and anything else but one file, while an emptied file is not published yet (handle.h H1, H4).
  *
  * Threading: any thread; it takes fs->lock.
  */

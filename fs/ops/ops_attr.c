@@ -594,7 +594,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
     qfs_call_reply_errno(call, EFBIG);
   } else {
     translate(call, st, to_set);
-    run_setattr(call);
+    qfs_call_start_change(call, run_setattr);
   }
 }
 

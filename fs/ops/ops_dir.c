@@ -622,7 +622,7 @@ static void op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync, struct fus
   if (call->inode == NULL || call->inode->control)
     qfs_call_reply_errno(call, 0);
   else
-    run_fsyncdir(call);
+    qfs_call_start_change(call, run_fsyncdir);
 }
 
 void qfs_ops_dir_init(struct fuse_lowlevel_ops *ops) {

@@ -105,17 +105,19 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
 }
 
-/* A pinned reader goes on behind what it got; at the end it has seen its version. */
-static GSList *advance_locked(QfsHandle *handle, gboolean pinned, guint64 offset, gsize got,
-                              gsize asked) {
-  handle->next_offset = offset + got;
+/* A pass goes on behind what read(2) got; at the end it has seen its version. A page fill is no part of a pass (H3). */
+static GSList *advance_locked(const QfsCall *call, gsize got) {
+  QfsHandle *handle = call->handle;
+  if (is_cached(call))
+    return NULL;
+  handle->next_offset = call->offset + got;
   handle->has_read = TRUE;
-  if (!pinned || !handle->pinned)
+  if (!call->pinned || !handle->pinned)
     return NULL;
   handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
   /* A short read is not the end yet: the reader asks once more, and must not get bytes of the next
    * version. */
-  return got == 0 && asked > 0 ? qfs_handle_unpin_locked(handle, NULL) : NULL;
+  return got == 0 && call->size > 0 ? qfs_handle_unpin_locked(handle, NULL) : NULL;
 }
 
 static void read_record_done(QfsCall *call, QfsRequest *request) {
@@ -145,7 +147,7 @@ static void read_done(QfsCall *call, QfsRequest *request) {
     g_mutex_lock(&fs->lock);
     if (is_cached(call) && qfs_pages_fill_waits_unlock(call))
       return;
-    pins = advance_locked(handle, call->pinned, call->offset, len, call->size);
+    pins = advance_locked(call, len);
     g_mutex_unlock(&fs->lock);
     qfs_fs_drop_pins(fs, pins);
     reply_data(call, bytes, len);
@@ -165,6 +167,11 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   run_read(call);
 }
 
+/* H3: a reader that bypasses the page cache sees one version in each pass. */
+static gboolean pins_passes(const QfsHandle *handle) {
+  return handle->kind == QFS_HANDLE_READER && !handle->cached;
+}
+
 /* The READ is its handle's first, and is better answered with what who opens the file now would get
  * than with the version of the open, or with whatever is there than with the nothing of a new file;
  * or it begins or goes on with a pass of which nothing is pinned any more, for example because
@@ -172,7 +179,7 @@ static void read_done(QfsCall *call, QfsRequest *request) {
 static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
   const QfsHandle *handle = call->handle;
   *out_record = handle->inode->record;
-  if (is_cached(call) || handle->cached || handle->kind != QFS_HANDLE_READER)
+  if (is_cached(call) || !pins_passes(handle))
     return FALSE;
   if (!handle->pinned)
     return call->offset == 0 || call->offset == handle->next_offset;
@@ -231,7 +238,7 @@ static gboolean get_newest_first(QfsCall *call) {
 static void begin_pass(QfsCall *call) {
   QfsHandle *handle = call->handle;
   GSList *pins = NULL;
-  if (call->offset != 0 || is_cached(call))
+  if (call->offset != 0 || is_cached(call) || !pins_passes(handle))
     return;
   g_mutex_lock(&call->fs->lock);
   if (handle->next_offset != 0)
@@ -245,7 +252,7 @@ static void run_read(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
   gboolean fill = is_cached(call);
-  gboolean ask, pinned;
+  gboolean ask;
   GSList *pins = NULL;
   begin_pass(call);
   if (get_newest_first(call))
@@ -260,7 +267,7 @@ static void run_read(QfsCall *call) {
     qfs_call_reply_errno(call, ESTALE);
     return;
   }
-  QfsRecord *record = choose_locked(handle, fill, call->offset, &ask, &pinned, &pins);
+  QfsRecord *record = choose_locked(handle, fill, call->offset, &ask, &call->pinned, &pins);
   note_reading_locked(fs, handle);
   QfsRequest *request = NULL;
   if (ask && call->got) {
@@ -284,7 +291,7 @@ static void run_read(QfsCall *call) {
     gsize len = 0;
     gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &len) : NULL;
     g_mutex_lock(&fs->lock);
-    pins = advance_locked(handle, pinned, call->offset, len, call->size);
+    pins = advance_locked(call, len);
     g_mutex_unlock(&fs->lock);
     qfs_fs_drop_pins(fs, pins);
     reply_data(call, bytes, len);
@@ -292,7 +299,6 @@ static void run_read(QfsCall *call) {
     qfs_record_unref(record);
     return;
   }
-  call->pinned = pinned;
   request = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
   request->record = record;
   request->offset = call->offset;
@@ -300,20 +306,19 @@ static void run_read(QfsCall *call) {
   qfs_call_submit(call, request, read_done);
 }
 
-/* The usual case: a small value, unpinned and current. No call, no engine. */
+/* The usual case: a small value that is current, and no pass to pin. No call, no engine. */
 static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t offset,
                           gboolean fill) {
   QfsFs *fs = fuse_req_userdata(req);
   QfsInode *inode = handle->inode;
   g_mutex_lock(&fs->lock);
   QfsRecord *record = inode->record;
-  gboolean fast = !handle->pinned && inode->key != NULL && inode->cuts == NULL &&
+  gboolean fast = (fill || !pins_passes(handle)) && inode->key != NULL && inode->cuts == NULL &&
                   inode->cached_write == NULL && inode->known == QFS_KNOWN_ALL && record != NULL &&
                   record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size;
   if (fast) {
     qfs_record_ref(record);
     qfs_meeting_active_locked(handle);
-    handle->has_read |= !fill;
     if (fill)
       qfs_pages_fill_locked(inode);
     note_reading_locked(fs, handle);
@@ -539,11 +544,11 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t siz
   call->data = qfs_session_take_bytes(buf, size);
   call->from_pages = is_cached(call);
   if (call->handle->kind == QFS_HANDLE_CONTROL)
-    qfs_control_write_call(call);
+    qfs_call_start_change(call, qfs_control_write_call);
   else if (call->offset + size > QFS_VALUE_MAX)
     qfs_call_reply_errno(call, EFBIG);
   else
-    run_write(call);
+    qfs_call_start_change(call, run_write);
 }
 
 /* --- fsync --- */
@@ -570,7 +575,7 @@ static void run_fsync(QfsCall *call) {
 }
 
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
-  run_fsync(qfs_call_new_on_handle(req, run_fsync, fi));
+  qfs_call_start_change(qfs_call_new_on_handle(req, run_fsync, fi), run_fsync);
 }
 
 /* --- poll --- */

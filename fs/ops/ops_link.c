@@ -28,7 +28,7 @@ static void link_done(QfsCall *call, QfsRequest *request) {
   QfsInode *held = call->inode;
   struct fuse_entry_param entry;
   g_mutex_lock(&fs->lock);
-  if (!held->named && !fs->is_shared) { /* names.h N3 */
+  if (qfs_inode_has_lost_name_locked(fs, held)) {
     g_mutex_unlock(&fs->lock);
     qfs_fs_key_changed(request->key, fs);
     g_mutex_lock(&fs->lock);
@@ -87,7 +87,7 @@ static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const cha
   if (call->inode == NULL || call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    run_link(call);
+    qfs_call_start_change(call, run_link);
 }
 
 void qfs_ops_link_init(struct fuse_lowlevel_ops *ops) {

@@ -98,7 +98,7 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mod
   if (call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    run_make(call);
+    qfs_call_start_change(call, run_make);
 }
 
 static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev) {
@@ -136,11 +136,6 @@ static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   return NULL;
 }
 
-/* names.h N3. `inode` may be NULL. Lock held. */
-static gboolean has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
-  return inode != NULL && !inode->named && !fs->is_shared;
-}
-
 static void remove_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -148,7 +143,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = NULL, *pins = NULL;
   QfsNameCount *count = NULL;
   g_mutex_lock(&fs->lock);
-  const gboolean is_lost = has_lost_name_locked(fs, inode);
+  const gboolean is_lost = qfs_inode_has_lost_name_locked(fs, inode);
   if (request->status == QFS_OK)
     qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
   if (inode != NULL) {
@@ -213,7 +208,7 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, gui
   if (call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    run_remove(call);
+    qfs_call_start_change(call, run_remove);
 }
 
 static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name) {
@@ -273,8 +268,8 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = NULL, *pins = NULL;
   QfsNameCount *count = NULL;
   g_mutex_lock(&fs->lock);
-  const gboolean is_source_lost = has_lost_name_locked(fs, source);
-  const gboolean is_target_lost = has_lost_name_locked(fs, target);
+  const gboolean is_source_lost = qfs_inode_has_lost_name_locked(fs, source);
+  const gboolean is_target_lost = qfs_inode_has_lost_name_locked(fs, target);
   if (request->status == QFS_OK)
     renamed_locked(call, request);
   if (source != NULL) {
@@ -388,7 +383,7 @@ static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
   else if (call->dir == NULL || call->dir2 == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    run_rename(call);
+    qfs_call_start_change(call, run_rename);
 }
 
 void qfs_ops_name_init(struct fuse_lowlevel_ops *ops) {

@@ -316,6 +316,8 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
     qfs_call_reply_errno(call, ESTALE);
   else if (call->inode->control)
     qfs_control_open_call(call);
+  else if (fi->flags & O_TRUNC)
+    qfs_call_start_change(call, qfs_coherence_run);
   else
     qfs_coherence_run(call);
 }
@@ -502,7 +504,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
   if (call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
-    run_create(call);
+    qfs_call_start_change(call, run_create);
 }
 
 /* --- release --- */

@@ -268,10 +268,10 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     qfs_call_reply_errno(call, EFBIG);
   } else if (!zero && keep) {
     call->run = run_reserve;
-    run_reserve(call);
+    qfs_call_start_change(call, run_reserve);
   } else {
     call->mask = zero ? QFS_WRITE_ZERO | (keep ? QFS_WRITE_KEEP_SIZE : 0) : QFS_WRITE_GROW;
-    qfs_coherence_run(call);
+    qfs_call_start_change(call, qfs_coherence_run);
   }
 }
 

@@ -254,7 +254,7 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
     g_mutex_unlock(&call->fs->lock);
     call->got_group = call->uid == 0 || call->gid == gid || is_in_group(call, gid);
   }
-  qfs_coherence_run(call);
+  qfs_call_start_change(call, qfs_coherence_run);
 }
 
 /* --- what a write takes away --- */

@@ -21,7 +21,7 @@ LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
 ROUND_SECONDS = 0.2
 EXPLAINED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EBADF, errno.EINVAL, errno.ESTALE, errno.ENODATA, errno.ENXIO,
-             errno.ENODEV, errno.EFAULT}
+             errno.ENODEV}
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -90,6 +90,9 @@ class Caller:
                 source.readinto(memoryview(pages)[self.length():][:100])
         except (ValueError, PermissionError):  # empty; not open for both
             pass
+        except OSError as error:
+            if error.errno != errno.EFAULT:
+                raise
 
     def do_copy_range(self):
         os.copy_file_range(self.file(), self.file(), self.length(), self.length(), self.length())

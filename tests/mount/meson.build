@@ -88,6 +88,8 @@ mount_tests = {
   'tools': 300,
   'one_key': 300,
   'any_calls': 400,
+  'close_order': 300,
+  'timed_out': 300,
   'crossing': 900,
   'listing': 1200,
   'listing_again': 300,
@@ -128,7 +130,7 @@ not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'partition', 'slow', 'resize', 'catchup', 'evict', 'replaced', 'restored',
     'replica_views', 'lost_at_rest', 'lost_data', 'lost_directories', 'incidents', 'journal',
-    'terminal'],
+    'terminal', 'close_order', 'timed_out'],
   'it damages, fills or stops the disks of nodes': [
     'planted', 'hung_disk', 'powerloss', 'redo', 'full', 'full_disks', 'full_start',
     'full_past', 'full_value', 'rotten_index', 'damage', 'disk', 'one_node'],

@@ -56,6 +56,7 @@ done <<END
 410107 400000
 1050880027 30000
 327943401 400000
+311852752 400000
 END
 
 run mounts --seed $((seed + 4000)) --seeds $(((seeds + 1) / 2)) --remount "$work/remount"

@@ -96,8 +96,11 @@ else
 fi
 mkdir "$mnt/aimed-at" && ln -s "$mnt/aimed-at" "$work/shortcut"
 is "$("$QUORUMFS" put "$work/shortcut/key" value) $("$QUORUMFS" get "$work/shortcut/key")" "applied value" "a link from outside leads to a directory"
-"$QUORUMFS" status "$work/shortcut" >/dev/null
-passes "also for status" test $? -lt 3
+is "$("$QUORUMFS" status --json "$work/shortcut" | grep '"pid"')" "$(grep '"pid"' "$mnt/.quorumfs/status.json")" "also for status"
+
+{ echo out && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
+{ echo out && echo err >&2; } >"$mnt/once" 2>&1
+is "$(cat "$mnt/twice" "$mnt/once")" $'err\nout\nerr' "two descriptors keep one output, and one descriptor keeps both"
 
 if has_nodes "the kernel's own locks"; then
   number=$(stat -c %i "$mnt/aimed-at/key")

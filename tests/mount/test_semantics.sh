@@ -321,6 +321,36 @@ def another_pass_beside_a_writer():
     point(seen == [b"new"] * 4, "who reads from the beginning again sees what a `>` has written so far", seen)
 
 
+def pass_once(size, between):
+    """A later pass of a reader that pins, with a `>` and then `between` in its middle. None: this machine paused."""
+    write("pass", b"o" * size)
+    writer = os.open("pass", os.O_WRONLY | os.O_APPEND)
+    reader = os.open("pass", os.O_RDONLY)
+    os.close(writer)
+    while os.read(reader, size):
+        pass
+    began = time.monotonic()
+    got = os.pread(reader, 10, 0)
+    write("pass", b"n" * 50)
+    between(reader)
+    got += os.pread(reader, size, 10)
+    took = time.monotonic() - began
+    between(reader)
+    behind_the_end = os.pread(reader, size, 50)
+    os.close(reader)
+    return got == b"o" * size and behind_the_end == b"" if took < 0.5 else None
+
+
+def later_passes():
+    def look_at_mapping(fd):
+        with mmap.mmap(fd, 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
+            return view[:]
+
+    for between, name in ((lambda fd: None, "a later pass reads one version, too"), (look_at_mapping, "whatever is mapped meanwhile")):
+        results = [unless_paused(lambda: pass_once(size, between)) for size in (100, 20000, 1500000)]
+        point(results == [True] * 3, name, results)
+
+
 def replaced_before_the_first_read():
     late = 0
     for _ in range(300 // SMALLER):
@@ -615,7 +645,7 @@ def watched():
     os.close(fd)
 
 
-for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
+for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer, later_passes, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
     os.chdir(top)
     part()
 print("finished", flush=True)

@@ -19,10 +19,10 @@ G_BEGIN_DECLS
 typedef struct {
   int fd;
   int flags;
-  Node *node;       /* referenced */
-  guint64 offset;   /* where read(2) and write(2) go on */
-  guint64 read_to;  /* where its last read ended */
-  GBytes *replaced; /* the value that a `>` has replaced since; NULL: none */
+  Node *node;          /* referenced */
+  guint64 offset;      /* where read(2) and write(2) go on */
+  guint64 read_to;     /* where its last read ended */
+  GPtrArray *replaced; /* of GBytes: the values that a `>` has replaced since */
 } Open;
 
 typedef struct {

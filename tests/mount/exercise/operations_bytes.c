@@ -16,7 +16,7 @@ void close_one(Exercise *e, guint index) {
   if (close(open->fd) != 0)
     differ(e, "close: %s", g_strerror(errno));
   node_unref(open->node);
-  g_clear_pointer(&open->replaced, g_bytes_unref);
+  g_ptr_array_unref(open->replaced);
   g_free(open);
 }
 
@@ -42,6 +42,7 @@ static gboolean writes(const Open *open) {
 static void keep(Exercise *e, int fd, int flags, Node *node) {
   Open *open = g_new0(Open, 1);
   *open = (Open){.fd = fd, .flags = flags, .node = node_ref(node)};
+  open->replaced = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
   g_ptr_array_add(e->open, open);
 }
 
@@ -209,8 +210,8 @@ static void write_open(Exercise *e) {
 static void note_replaced(Exercise *e, const Node *node) {
   for (guint i = 0; i < e->open->len; i++) {
     Open *open = g_ptr_array_index(e->open, i);
-    if (open->node == node && !writes(open) && open->read_to > 0 && open->replaced == NULL)
-      open->replaced = g_bytes_new(node->bytes->data, node->bytes->len);
+    if (open->node == node && !writes(open) && open->read_to > 0)
+      g_ptr_array_add(open->replaced, g_bytes_new(node->bytes->data, node->bytes->len));
   }
 }
 
@@ -275,12 +276,14 @@ static void append_file(Exercise *e) {
 /* files.md: who is in the middle of a value that a `>` replaces may get the old one to its end. */
 static gboolean goes_on_with_replaced(const Open *open, guint64 offset, gsize len,
                                       const guint8 *bytes, gssize got) {
-  if (open->replaced == NULL || offset != open->read_to)
-    return FALSE;
-  gsize size;
-  const guint8 *old = g_bytes_get_data(open->replaced, &size);
-  const gsize wanted = offset >= size ? 0 : MIN(len, size - offset);
-  return got == (gssize)wanted && (wanted == 0 || memcmp(bytes, old + offset, wanted) == 0);
+  for (guint i = 0; i < open->replaced->len && offset == open->read_to; i++) {
+    gsize size;
+    const guint8 *old = g_bytes_get_data(open->replaced->pdata[i], &size);
+    const gsize wanted = offset >= size ? 0 : MIN(len, size - offset);
+    if (got == (gssize)wanted && (wanted == 0 || memcmp(bytes, old + offset, wanted) == 0))
+      return TRUE;
+  }
+  return FALSE;
 }
 
 static void read_open(Exercise *e) {
@@ -299,7 +302,7 @@ static void read_open(Exercise *e) {
       positioned ? pread(open->fd, bytes, len, (off_t)offset) : read(open->fd, bytes, len);
   node->atime.state = STAMP_UNKNOWN;
   if (!goes_on_with_replaced(open, offset, len, bytes, result)) {
-    g_clear_pointer(&open->replaced, g_bytes_unref);
+    g_ptr_array_set_size(open->replaced, 0);
     if (result < 0 || (gsize)result != wanted)
       differ(e, "read: %zd and not %zu, %s", result, wanted, g_strerror(errno));
     if (wanted > 0 && memcmp(bytes, node->bytes->data + offset, wanted) != 0)
@@ -386,6 +389,8 @@ static void copy_range(Exercise *e) {
   const guint64 from_offset = (guint64)offset, to_offset = (guint64)offset2;
   gsize len = MIN(any_length(e), e->size_max - (gsize)offset2);
   len = from_offset >= from->node->bytes->len ? 0 : MIN(len, from->node->bytes->len - from_offset);
+  if (from_offset == from->read_to && from->replaced->len > 0)
+    return; /* the kernel reads for it, and may go on with a replaced value */
   operation_begin(e, "copy %zu from node %u at %ld to node %u at %ld", len, from->node->serial,
                   (long)offset, to->node->serial, (long)offset2);
   for (gsize done = 0; done < len;) {
@@ -396,6 +401,7 @@ static void copy_range(Exercise *e) {
   }
   from->node->atime.state = STAMP_UNKNOWN;
   if (len > 0) {
+    from->read_to = from_offset + len;
     node_write(to->node, to_offset, from->node->bytes->data + from_offset, len);
     node_written(to->node, e->now_ns);
   }

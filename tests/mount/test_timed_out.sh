@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Goal: a write that timed out may still take place, also after a read has not shown it; a newer write settles that.
+. "$(dirname "$0")/../lib/tap.sh"
+request_timeout_ms=1000
+late_ms=7000
+mount_store faults || exit 1
+
+delay_all() { for node in 1 2 3 4 5; do echo "$1" >"$mnt/.quorumfs/nodes/$node/delay"; done; }
+get() { "$QUORUMFS" get "$mnt/$1" 2>/dev/null; }
+is_read() { seen=$(get "$1"); }
+shows() { [ "$(get "$1")" = "$2" ]; }
+overwrite() { { echo newer >"$mnt/settled"; } 2>/dev/null; }
+
+within 30 bash -c "echo old >'$mnt/left' && echo old >'$mnt/settled'" 2>/dev/null
+within 30 is_settled
+exec 3>>"$mnt/settled" 4>>"$mnt/left"
+began=$(now_ms)
+delay_all "$late_ms"
+{ echo late >&3; } 2>"$work/settled" &
+writer=$!
+{ echo late >&4; } 2>"$work/left"
+wait "$writer"
+delay_all 0
+exec 3>&- 4>&-
+within 30 is_read left
+within 30 overwrite
+if grep -q "Host is down" "$work/left" || [ $(($(now_ms) - began)) -ge "$late_ms" ]; then
+  skip "a write that timed out" "this machine paused: $(cat "$work/left")"
+  finish
+fi
+has "$(cat "$work/left")" "Connection timed out" "a write to slow nodes times out"
+within 60 shows left $'old\nlate'
+is "$seen, then $(get left)" $'old, then old\nlate' "a write that timed out takes place after a read has not shown it"
+within 30 is_settled
+is "$(get settled)" newer "a write after it wins"
+finish
