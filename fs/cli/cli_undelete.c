@@ -20,6 +20,7 @@
 typedef struct {
   const char *path; /* as it was given */
   char *at;
+  GHashTable *moments; /* mountpoint -> the moment that --at meant there for an earlier path */
   const char *into;
   gboolean json;
   char *root, *key;
@@ -331,8 +332,14 @@ static int check_moment(const Undelete *u) {
   return error == 0 ? CLI_OK : error == ENOENT ? CLI_FAILED : fail(u, u->path, error);
 }
 
-/* "-1h" means another moment each time, so u->at becomes the name of the one that it means now. */
+/* "-1h" means another moment each time, so u->at becomes the name of the one that it means now. All paths of one store come from that one. */
 static int fix_moment(Undelete *u) {
+  const char *fixed = g_hash_table_lookup(u->moments, u->root);
+  if (fixed != NULL) {
+    g_free(u->at);
+    u->at = g_strdup(fixed);
+    return CLI_OK;
+  }
   g_autofree char *snapshot =
                       g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, u->at, NULL),
                   *link = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, u->at, NULL),
@@ -347,6 +354,7 @@ static int fix_moment(Undelete *u) {
   }
   g_free(u->at);
   u->at = g_strdup(name_of(target));
+  g_hash_table_insert(u->moments, g_strdup(u->root), g_strdup(u->at));
   return CLI_OK;
 }
 
@@ -425,10 +433,15 @@ int cli_undelete(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   status = CLI_OK;
+  g_autoptr(GHashTable) moments = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
   for (guint i = 0; arguments[i] != NULL && stopped_by == 0; i++) {
     g_autofree char *path = from_former_directory(arguments[i]);
-    g_auto(Undelete) u = {
-        .path = path, .at = g_strdup(at), .into = into, .json = json, .stays = g_string_new(NULL)};
+    g_auto(Undelete) u = {.path = path,
+                          .at = g_strdup(at),
+                          .moments = moments,
+                          .into = into,
+                          .json = json,
+                          .stays = g_string_new(NULL)};
     const int own = run(&u);
     status = MAX(status, own);
   }

@@ -74,6 +74,21 @@ mkdir "$work/into"
 passes "--into takes another directory" undelete "$mnt/a" --at whole --into "$work/into"
 passes "also outside the mount" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
 
+# --- several paths, and a new moment between two of them ---
+mkdir "$mnt/pair" "$work/pair" && echo old >"$mnt/pair/b" && echo old >"$mnt/pair/a"
+within 60 grep -qs old "$at/-0s/pair/a"
+mkfifo "$work/said" && exec 5<>"$work/said"
+dd if=/dev/zero of="$work/said" bs=4096 oflag=nonblock 2>/dev/null # the pipe is full, so the command waits after the first path
+"$QUORUMFS" undelete "$mnt"/pair/{a,b} --at -0s --into "$work/pair" >"$work/said" &
+waiting=$!
+within 60 test -e "$work/pair/a"
+echo new >"$mnt/pair/b"
+within 60 grep -qs new "$at/-0s/pair/b"
+head -c 8192 <&5 >/dev/null
+wait "$waiting"
+exec 5<&-
+is "$(cat "$work"/pair/{a,b})" $'old\nold' "all paths of a command come from one moment"
+
 # --- bad input ---
 fails_with 2 "is no snapshot, and no time" "--at of nonsense" undelete "$mnt/a" --at tomorrow
 fails_with 2 "no path" "--at of a path" undelete "$mnt/a" --at ../..
