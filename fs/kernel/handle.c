@@ -47,8 +47,10 @@ void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
 }
 
 void qfs_handle_announce_write(QfsFs *fs, guint64 fh) {
+  QfsHandle *handle = (QfsHandle *)(gsize)fh;
   g_mutex_lock(&fs->lock);
-  qfs_meeting_active_locked((QfsHandle *)(gsize)fh);
+  handle->writes++;
+  qfs_meeting_active_locked(handle);
   g_mutex_unlock(&fs->lock);
 }
 

@@ -71,6 +71,7 @@ struct QfsHandle {
   /* readers_and_truncation.h */
   gboolean kept;    /* M2: it stays open */
   gboolean paused;  /* nobody waits for it until it writes */
+  guint64 writes;   /* its WRITEs that were read from the kernel */
   gint64 active_us; /* its open, or its last READ by way of the page cache, or WRITE */
   gint64 slept_us;  /* since when its thread has been seen asleep since then; 0: it was not */
   /* processor time that its thread had had when it was looked at first since then; 0: it was not */

@@ -136,8 +136,10 @@ static gboolean opposes(const QfsHandle *handle, gboolean writer) {
   return handle->truncates || handle->owes;
 }
 
-/* Has it done anything with the file since the call waits, or is it about to? */
+/* Has it done anything with the file since the call waits, or is it about to? A `>` whose only write is over has not: its value may be whole. */
 static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
+  if (handle->begun != 0 && handle->writes == 1)
+    return FALSE;
   return handle->active_us > call->queued_us || handle->refs > 1;
 }
 
@@ -233,7 +235,7 @@ static gboolean sleeps_elsewhere_locked(QfsHandle *handle, const Look *look, con
 /* M2 */
 static gboolean is_idle_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
   const gboolean busy = look->state == 'R' || look->state == 'D';
-  const gint64 rest_us = is_writer(call) || call->inode->pending ? QFS_ACTIVE_US : 0;
+  const gint64 rest_us = is_writer(call) || call->inode->pending ? QFS_ACTIVE_US : QFS_OPEN_WAIT_US;
   if (has_moved(handle, call) || g_get_monotonic_time() - handle->active_us < rest_us)
     return FALSE;
   if (busy && handle->ran_ns == 0)

@@ -13,7 +13,7 @@
  *       the file meanwhile: nobody waits for it again, and what a `>` has written so far is the
  *       value. A thread without a processor is waited for, up to QFS_OPEN_WAIT_MAX_US: how busy the
  *       machine is decides nothing.
- *   M3. A `>` that goes on writing, is stopped, or gets no processor for so long, is still at work:
+ *   M3. A `>` that goes on writing after its first write, is stopped, or gets no processor for so long, is still at work:
  *       the reader is given `before`. Else it is given no version older than the newest one that
  *       was there when it began to open the file.
  *   M4. `before` is given up QFS_BEFORE_US after it was replaced, and as soon as somebody else

@@ -6,7 +6,7 @@ request_timeout_ms=30000
 
 mount_store || exit 1
 cat >"$work/semantics.py" <<'END'
-import ctypes, errno, fcntl, io, mmap, os, select, signal, socket, struct, subprocess, sys, tarfile, time
+import ctypes, errno, fcntl, io, mmap, os, select, signal, socket, struct, subprocess, sys, tarfile, threading, time
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long]
@@ -351,6 +351,28 @@ def later_passes():
         point(results == [True] * 3, name, results)
 
 
+def two_writers_once():
+    """What a reader gets who begins after one `>` has written, and waits while another one writes. None: this machine paused."""
+    write("two", b"oldest")
+    first, second = (os.open("two", os.O_WRONLY | os.O_TRUNC) for _ in range(2))
+    os.write(first, b"first")
+    got = []
+    reader = threading.Thread(target=lambda: got.append(read("two")))
+    began = time.monotonic()
+    reader.start()
+    time.sleep(0.005)
+    os.write(second, b"second")
+    os.close(first)
+    reader.join()
+    os.close(second)
+    return got[0] if time.monotonic() - began < 0.5 else None
+
+
+def two_writers():
+    got = {unless_paused(two_writers_once) for _ in range(10)}
+    point(got <= {b"first", b"second"}, "a second `>` of one write brings no value back that the first has replaced", got)
+
+
 def replaced_before_the_first_read():
     late = 0
     for _ in range(300 // SMALLER):
@@ -645,7 +667,7 @@ def watched():
     os.close(fd)
 
 
-for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer, later_passes, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
+for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer, later_passes, two_writers, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
     os.chdir(top)
     part()
 print("finished", flush=True)
