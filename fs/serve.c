@@ -28,6 +28,7 @@
 #include <unistd.h>
 
 /* How long closing may take to bring all replicas level; what is left is done at the next start. */
+#define DROPPED "without these options of the last mount: %s"
 #define SETTLE_MS 1500
 /* After a plain umount(8) the former daemon needs a moment to close the store, on a busy machine a
  * long one. */
@@ -129,7 +130,7 @@ static char *describe_store(const Serve *serve) {
   if (status->shared != NULL && status->shared->warning != NULL)
     g_string_append_printf(out, "warning: %s\n", status->shared->warning);
   if (serve->dropped != NULL)
-    g_string_append_printf(out, "without these options of the last mount: %s\n", serve->dropped);
+    g_string_append_printf(out, DROPPED "\n", serve->dropped);
   if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
     g_string_append_printf(out, "%s: %s; see 'quorumfs status'\n",
                            control_health_title(verdict->health), verdict->summary);
@@ -403,6 +404,8 @@ static int run(Serve *serve, GError **error) {
     return usage ? CLI_USAGE : CLI_FAILED;
   }
   serve->dropped = qfs_remount_dropped(serve->options);
+  if (serve->dropped != NULL && serve->quiet)
+    g_message(DROPPED, serve->dropped);
   qfs_remount_remember(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {

@@ -335,7 +335,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   else if (!status->quorum)
     g_string_append(out, "; the store is starting");
   else if (space_of(status) == SPACE_FOR_SHORT_WRITES)
-    g_string_append_printf(out, "; %s, and long writes fail",
+    g_string_append_printf(out, "; %s, and long writes may fail",
                            by_size ? "the values take nearly all of size="
                                    : "the disks are nearly full");
   else if (nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0)

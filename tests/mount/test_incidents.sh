@@ -65,7 +65,7 @@ over "three away"
 head -c 20000000 /dev/urandom >~/larger
 for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
 has "$(cat "$work/said")" "No space left on device" "the disks fill up"
-passes "status tells that long writes fail" within 60 says "^DEGRADED: .* nearly full, and long writes fail"
+passes "status tells that long writes fail" within 60 says "^DEGRADED: .* nearly full, and long writes may fail"
 # After the first write that is refused there may be room for some more short ones.
 fill() {
   for n in {1..9999}; do head -c 9000 ~/larger >~/kv/large-$n-$1 || break; done 2>>"$work/said"

@@ -42,8 +42,12 @@ fails_with 1 "node 5 stays up: writes need 3 of 5 nodes, and without it 2 would 
   "the command tells why" "$QUORUMFS" nodes "$mnt" 5 down
 passes "and writes go on" write_all second
 within 60 is_settled
+exec 5>"$mnt/key2"
 set_state 5 crash
 is "$?" 0 "but it may crash"
+exec 5>&-
+passes "the log tells of an empty value that was not stored" within 60 grep -q "emptied file of 'key2' failed" "$work/log"
+fails_with 1 "Host is down" "truncate tells so" truncate -s 0 "$mnt/key2"
 started=$(now_ms)
 failed=0
 for ((i = 0; i < keys; i++)); do
@@ -84,6 +88,7 @@ for i in 1 2 3 4 5; do set_state "$i" up; done
 for i in 1 2 3 4 5; do
   if within 60 is_up "$i"; then ok "node $i is up again"; else not_ok "node $i is up again" "$(state "$i")"; fi
 done
+is "$(cat "$mnt/key2")" "second 2" "an empty value that cannot be stored at close leaves the old one"
 passes "every key has its last acknowledged value" read_all second
 passes "writes work again" write_all fourth
 within 60 is_settled

@@ -98,6 +98,16 @@ mkdir "$mnt/aimed-at" && ln -s "$mnt/aimed-at" "$work/shortcut"
 is "$("$QUORUMFS" put "$work/shortcut/key" value) $("$QUORUMFS" get "$work/shortcut/key")" "applied value" "a link from outside leads to a directory"
 is "$("$QUORUMFS" status --json "$work/shortcut" | grep '"pid"')" "$(grep '"pid"' "$mnt/.quorumfs/status.json")" "also for status"
 
+echo ready >"$mnt/log"
+exec 5>"$mnt/log"
+sleep 1.2
+is "$(cat "$mnt/log")" ready "the former log stays until the first write"
+exec 5>&-
+rm "$mnt/log"
+exec 5>"$mnt/log"
+is "$(cat "$mnt/log")" "" "a log that was removed first is empty"
+exec 5>&-
+
 { echo out && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
 { echo out && echo err >&2; } >"$mnt/once" 2>&1
 is "$(cat "$mnt/twice" "$mnt/once")" $'err\nout\nerr' "two descriptors keep one output, and one descriptor keeps both"

@@ -20,6 +20,11 @@ fails_with 3 "'quorumfs mount -c" "status of what is not mounted names the comma
 
 mount_it -c --remove -o "store=$store,timeout=8000"
 is "$(grep ^without "$work/out")" "without these options of the last mount: sync,size=50M" "options that are left out are named"
+"$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+mount_it -c --remove -o "store=$store,timeout=8000,sync"
+"$QUORUMFS" umount "$mnt" >/dev/null 2>&1
+mount_it -q -c --remove -o "store=$store,timeout=8000"
+has "$(cat "$mnt/.quorumfs/log")" "without these options of the last mount: sync" "with -q in the log"
 fails_with 3 "name the mountpoint" "status of the store's directory" "$QUORUMFS" status "$store"
 fails_with 2 "PATH is missing" "nodes without a path" "$QUORUMFS" nodes 2 down
 has "$("$QUORUMFS" help put)" "--if-timestamp" "help with a command"

@@ -20,7 +20,7 @@ passes "of the next nothing was stored" test ! -e "$mnt/v42"
 is "$(space)" "4194304 $((41 * 100000 / 4096 * 4096 + 4096)) $(((4194304 - 4100000) / 4096 * 4096))" "df tells how much is left"
 passes "and so does status" grep -qx 'values  *3\.9.MiB of at most 4\.0.MiB' "$mnt/.quorumfs/status"
 health() { "$QUORUMFS" status "$mnt" | head -1; echo "${PIPESTATUS[0]}"; }
-is "$(health)" "DEGRADED: all 5 nodes are up; the values take nearly all of size=, and long writes fail
+is "$(health)" "DEGRADED: all 5 nodes are up; the values take nearly all of size=, and long writes may fail
 1" "which begins with it"
 fails_with 1 "$full" "a value that grows beyond it" \
   dd if=/dev/zero bs=94400 count=1 oflag=append conv=notrunc status=none of="$mnt/v1"

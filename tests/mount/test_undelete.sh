@@ -97,6 +97,7 @@ fails_with 1 "was not there" "a path that the moment lacks" undelete "$mnt/never
 fails_with 1 "No such file" "--into of nothing" undelete "$mnt/a" --at whole --into "$work/nothing"
 fails_with 1 "Read-only" "--into the snapshots" undelete "$mnt/a" --at whole --into "$snapshots"
 fails_with 1 "" "a snapshot whose name is no UTF-8" mkdir "$snapshots/"$'\xff'
+fails_with 2 "has no version: leave --json out" "get --json of the past" "$QUORUMFS" get --json "$snapshots/whole/a"
 fails_with 1 '"not-found"' "errors as JSON" undelete --json "$mnt/never"
 
 # --- a long value that is patched, deleted, restored and patched again ---

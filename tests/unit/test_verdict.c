@@ -276,7 +276,7 @@ static void test_all_full(void) {
   for (guint i = 0; i < 3; i++)
     status->node[i].is_nearly_full = TRUE;
   assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; the disks are nearly full, and long writes fail",
+                 "all 5 nodes are up; the disks are nearly full, and long writes may fail",
                  "delete keys, or make room on the disks of nodes 1, 2 and 3");
   status = healthy();
   for (guint i = 0; i < 3; i++) /* too many to do without */
@@ -317,9 +317,9 @@ static void test_size(void) {
   status->size_max = 4 << 20;
   status->value_bytes = 4100000;
   status->size_lacks = 100000;
-  assert_verdict(status, CONTROL_DEGRADED,
-                 "all 5 nodes are up; the values take nearly all of size=, and long writes fail",
-                 remedy);
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "all 5 nodes are up; the values take nearly all of size=, and long writes may fail", remedy);
 }
 
 /* Evicting is refused then. */
