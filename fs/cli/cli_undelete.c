@@ -161,12 +161,36 @@ static int list_moments(const Undelete *u, JsonArray *moments) {
   return CLI_USAGE;
 }
 
-/* Who asks for a file --into another place wants another version than the living one. */
-static gboolean is_as_now(const Undelete *u, const struct stat *then) {
+static gboolean is_same_time(struct timespec a, struct timespec b) {
+  return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* Has the file at `path` the bytes that the key had at the moment `when`? FALSE also if either can't be read. */
+static gboolean has_bytes_of(const Undelete *u, const char *path, const char *when) {
+  static char then[1 << 17], now[sizeof then];
+  const int parent = open_parent(open_moment(u, when), u->key);
+  const int old = parent >= 0 ? openat(parent, name_of(u->key), O_RDONLY | O_CLOEXEC) : -1;
+  const int living = open(path, O_RDONLY | O_CLOEXEC);
+  gssize len;
+  while ((len = read(old, then, sizeof then)) > 0 && read(living, now, (gsize)len) == len &&
+         memcmp(then, now, (gsize)len) == 0)
+    ;
+  const int fds[] = {parent, old, living};
+  for (gsize i = 0; i < G_N_ELEMENTS(fds); i++)
+    if (fds[i] >= 0)
+      close(fds[i]);
+  return len == 0;
+}
+
+/* Who asks for a file --into another place wants another version than the living one. Anybody can set a file's mtime, but not its ctime. */
+static gboolean is_as_now(const Undelete *u, const char *when, const struct stat *then) {
   g_autofree char *path = g_build_filename(u->root, u->key, NULL);
   struct stat now;
-  return u->into != NULL && lstat(path, &now) == 0 && now.st_size == then->st_size &&
-         now.st_mtim.tv_sec == then->st_mtim.tv_sec && now.st_mtim.tv_nsec == then->st_mtim.tv_nsec;
+  if (u->into == NULL || lstat(path, &now) != 0 || now.st_size != then->st_size ||
+      !is_same_time(now.st_mtim, then->st_mtim))
+    return FALSE;
+  return is_same_time(now.st_ctim, then->st_ctim) || !S_ISREG(now.st_mode) ||
+         !S_ISREG(then->st_mode) || has_bytes_of(u, path, when);
 }
 
 /* Sets u->at to the newest moment that has the key, unless it is a tree there. */
@@ -188,7 +212,7 @@ static int choose_moment(Undelete *u) {
       return fail(u, u->path, failure);
     if (S_ISDIR(st.st_mode))
       return list_moments(u, moments);
-    const gboolean is_other = !is_as_now(u, &st);
+    const gboolean is_other = !is_as_now(u, when_of(moments, i), &st);
     if (is_other || u->at == NULL) {
       g_free(u->at);
       u->at = g_strdup(when_of(moments, i));

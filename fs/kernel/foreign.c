@@ -122,6 +122,15 @@ static GSList *stay_behind_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWr
   return voids;
 }
 
+/* The kernel has one entry for a directory, also when that has expired, and moves it when it looks the new name up. In the middle of a rename(2) it cannot move it to another parent, and answers ESTALE. */
+static void drop_moved_directory_locked(QfsFs *fs, const QfsRecord *before,
+                                        const QfsRecord *after) {
+  const QfsInode *inode = inode_of_locked(fs, before);
+  if (inode != NULL && qfs_inode_is_dir(inode) &&
+      qfs_key_dir(before->key) != qfs_key_dir(after->key))
+    qfs_paths_drop_entry_locked(fs, before->key, FALSE);
+}
+
 /* The file has left its key. The other keys of the transaction show where it went. */
 static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeignWrite *writes,
                              guint n) {
@@ -129,6 +138,7 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
     const QfsRecord *after = writes[i].after;
     if (is_file(after) && after->number == before->number &&
         !qfs_key_is_in(after->key, QFS_ORPHAN_DIR)) {
+      drop_moved_directory_locked(fs, before, after);
       qfs_moves_note_locked(fs, after, FALSE);
       return;
     }

@@ -82,6 +82,7 @@ void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key) {
   if (inode->shared.last != NULL && inode->key != NULL)
     drop_entries_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, g_strdup(key));
+  qfs_coherence_mark_locked(fs, key); /* the marks of its former key count no more */
   set_last_locked(fs, inode, NULL);
 }
 

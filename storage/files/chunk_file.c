@@ -32,6 +32,8 @@
 #define REUSE_US G_USEC_PER_SEC
 #define REUSE_PART 64
 
+#define CUT "the file with the bytes of its chunks was cut"
+
 #define SLOT_BYTES 4096
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
 #define SLOT_SHIFT 48
@@ -51,6 +53,7 @@ struct QfsBlocks {
   /* the same file, for what SQLite's VFS can't do; -1: behind another file system layer there is
    * none */
   int fd;
+  sqlite3_int64 length;    /* of the file, as this writer has found and made it */
   gsize unsent;            /* bytes written since the kernel was last told to begin with them */
   GArray *owners;          /* guint32 of each block of the file: B6 */
   gboolean is_synced;      /* all that was written is on stable storage */
@@ -221,9 +224,8 @@ gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_dama
     *out_damage = "the file with the bytes of its chunks is longer than any can be";
     return TRUE;
   }
-  *out_damage = n >= named ? NULL
-                : n == 0   ? "the file with the bytes of its chunks is gone"
-                           : "the file with the bytes of its chunks was cut";
+  *out_damage = n >= named ? NULL : n == 0 ? "the file with the bytes of its chunks is gone" : CUT;
+  blocks->length = size;
   g_array_set_size(blocks->owners, (guint)n);
   blocks->is_searching = n > 0;
   return TRUE;
@@ -231,9 +233,11 @@ gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_dama
 
 const char *qfs_blocks_objection(QfsBlocks *blocks) {
   struct stat st;
-  if (blocks->fd < 0 || fstat(blocks->fd, &st) != 0 || st.st_nlink > 0)
+  if (blocks->fd < 0 || fstat(blocks->fd, &st) != 0)
     return NULL;
-  return "the file with the bytes of its chunks was deleted, or another one is in its place";
+  if (st.st_nlink == 0)
+    return "the file with the bytes of its chunks was deleted, or another one is in its place";
+  return st.st_size < blocks->length ? CUT : NULL;
 }
 
 static guint64 take_block(QfsBlocks *blocks) {
@@ -265,6 +269,7 @@ static gboolean write_at(QfsBlocks *blocks, guint64 place, GBytes *bytes) {
   blocks->written_us = g_get_monotonic_time();
   if (blocks->file->pMethods->xWrite(blocks->file, data, (int)len, offset_of(place)) != SQLITE_OK)
     return FALSE;
+  blocks->length = MAX(blocks->length, offset_of(place) + (sqlite3_int64)len);
   send_early(blocks, len);
   return TRUE;
 }

@@ -78,7 +78,7 @@ void qfs_blocks_forget_copies(QfsBlocks *blocks);
 /* From here on it is a writer's. FALSE: what is there can't be opened. *out_damage: `named` blocks
  * at least have to be there, and are not; else NULL. */
 gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage);
-/* NULL: nobody deleted the file that was opened, or put another one in its place. For next to
+/* NULL: nobody deleted or cut the file that was opened, or put another one in its place. For next to
  * nothing. */
 const char *qfs_blocks_objection(QfsBlocks *blocks);
 

@@ -22,6 +22,7 @@ struct QfsFileWatch {
   int fd;
   gboolean is_there; /* constant */
   int index_fd;      /* constant: the index of its log, as `fd` */
+  int log_fd;        /* constant: the log, as `fd` */
   gint64 index_size; /* atomic: the greatest that was seen */
   gint64 path_us;    /* atomic: when the path was followed last */
   guint turn;        /* atomic */
@@ -60,6 +61,8 @@ QfsFileWatch *qfs_file_watch_new(const char *path) {
   watch->fd = open(path, O_PATH | O_CLOEXEC);
   g_autofree char *index = g_strconcat(path, "-shm", NULL);
   watch->index_fd = open(index, O_PATH | O_CLOEXEC);
+  g_autofree char *log = g_strconcat(path, "-wal", NULL);
+  watch->log_fd = open(log, O_PATH | O_CLOEXEC);
   pthread_mutex_init(&watch->lock, NULL);
   watch->is_there = take_stamp(path, &watch->stamp);
   qfs_file_watch_is_index_cut(watch); /* notes its size */
@@ -79,6 +82,8 @@ void qfs_file_watch_unref(QfsFileWatch *watch) {
     close(watch->fd);
   if (watch->index_fd >= 0)
     close(watch->index_fd);
+  if (watch->log_fd >= 0)
+    close(watch->log_fd);
   g_free(watch->path);
   g_free(watch);
 }
@@ -126,6 +131,11 @@ gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch) {
                                       __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
     ;
   return FALSE;
+}
+
+gboolean qfs_file_watch_is_log_cut(const QfsFileWatch *watch, gint64 bytes) {
+  struct stat st;
+  return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_size < bytes;
 }
 
 const char *qfs_file_watch_objection(QfsFileWatch *watch) {

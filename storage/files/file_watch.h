@@ -33,6 +33,8 @@ void qfs_file_watch_end(QfsFileWatch *watch);
 
 #define QFS_FILE_WATCH_INDEX_CUT "somebody cut the index of its log"
 gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch);
+/* Is the log (replica.db-wal) shorter than the `bytes` that the writer has put there? SQLite would write on behind a hole, and move the hole's zeros into the file. */
+gboolean qfs_file_watch_is_log_cut(const QfsFileWatch *watch, gint64 bytes);
 
 /* NULL: all is well; else what happened, for people. Two system calls. */
 const char *qfs_file_watch_objection(QfsFileWatch *watch);

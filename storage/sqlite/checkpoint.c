@@ -31,7 +31,8 @@
 #define LOG_SMALL_FRAMES 1024 /* 4 MiB of 4 KiB pages */
 #define LOG_TIGHT_FRAMES 32
 #define PAGE_BYTES 4096
-#define LOG_KEPT_BYTES (48 * (PAGE_BYTES + 24)) /* pages with their headers */
+#define FRAME_BYTES (PAGE_BYTES + 24) /* a page with its header */
+#define LOG_KEPT_BYTES (48 * FRAME_BYTES)
 #define LOG_HEADER_BYTES 32
 #define FILE_SPARE_PAGES 64
 #define FILE_STEP_BYTES (256 * 1024)
@@ -107,13 +108,22 @@ gboolean qfs_connection_has_log(const QfsConnection *connection) {
          qfs_connection_file_size(connection, "replica.db-wal") > LOG_KEPT_BYTES;
 }
 
+gboolean qfs_connection_check_log(QfsConnection *connection, GError **error) {
+  const gint64 bytes = LOG_HEADER_BYTES + (gint64)connection->log_frames * FRAME_BYTES;
+  if (connection->watch == NULL || connection->log_frames == 0 ||
+      !qfs_file_watch_is_log_cut(connection->watch, bytes))
+    return TRUE;
+  return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                  "somebody cut its log");
+}
+
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error) {
   int frames = -1, copied = -1;
   int mode = SQLITE_CHECKPOINT_PASSIVE;
 
   g_assert(connection->is_writer);
   g_assert(!connection->in_transaction);
-  if (!qfs_connection_is_usable(connection, error))
+  if (!qfs_connection_is_usable(connection, error) || !qfs_connection_check_log(connection, error))
     return FALSE;
   if (everything)
     mode = SQLITE_CHECKPOINT_TRUNCATE;

@@ -423,7 +423,8 @@ static guint data_version(QfsConnection *connection) {
 gboolean qfs_connection_begin(QfsConnection *connection, GError **error) {
   g_assert(connection->is_writer);
   g_assert(!connection->in_transaction);
-  if (!run_id(connection, QFS_SQL_BEGIN_WRITE, error))
+  if (!qfs_connection_check_log(connection, error) ||
+      !run_id(connection, QFS_SQL_BEGIN_WRITE, error))
     return FALSE;
   if (data_version(connection) != connection->data_version) {
     qfs_version_cache_forget_all(connection->versions);

@@ -191,6 +191,8 @@ gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok);
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error);
 /* Would a checkpoint of everything move something, or give space back? */
 gboolean qfs_connection_has_log(const QfsConnection *connection);
+/* FALSE, with QFS_REPLICA_ERROR_CORRUPT: somebody has cut the log. One system call. */
+gboolean qfs_connection_check_log(QfsConnection *connection, GError **error);
 /* In the place of SQLite's own ftruncate(2). */
 int qfs_connection_ftruncate(int fd, off_t length);
 /* the log is kept much shorter from now on */

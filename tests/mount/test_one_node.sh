@@ -80,6 +80,14 @@ while_running() { # NAME COMMAND...
   passes "$name: the daemon lives, and all is read" read_all "$name"
 }
 while_running "the log's index is cut" truncate -s 0 "$dir/replica.db-shm"
+# A log that was just begun anew has nothing to lose, so it is cut until it had.
+cut_until_rebuilt() { truncate -s "$1" "$dir/replica.db-wal" && written_and_rebuilt cut "$2"; }
+for bytes in 0 4096; do
+  passes "the log is cut to $bytes bytes: the node is rebuilt" within 60 cut_until_rebuilt "$bytes" "$(status_number replicas_rebuilt)"
+done
+for i in {1..20}; do cp "$work/value" "$mnt/long$i" && head -c 200000 /dev/urandom >>"$mnt/long$i"; done
+within 60 is_settled
+while_running "the file with the bytes of chunks is cut" truncate -s 4096 "$dir/replica.db-data"
 endless='with recursive c(x) as (select 1 union all select x + 1 from c) select max(x) from c'
 while_running "a table is exchanged for an endless view" \
   sqlite3 -cmd '.timeout 60000' "$dir/replica.db" "drop table record; create view record as $endless"

@@ -27,6 +27,13 @@ within 60 grep -qs red "$at/-0s/colour"
 undelete "$mnt/colour" --into "$work" >/dev/null
 is "$(cat "$work/colour")" green "--into brings the version before the present one"
 fails_with 1 "has a 'colour' already" "a name that is taken there is an error" undelete "$mnt/colour" --into "$work"
+for value in v1 v2; do
+  echo $value >"$mnt/dated" && touch -d 2020-01-01 "$mnt/dated" && mkdir "$snapshots/$value"
+done
+chmod 600 "$mnt/dated"
+undelete "$mnt/dated" --into "$work" >/dev/null
+is "$(cat "$work/dated")" v1 "also one of the same size and time"
+rm "$mnt/dated" && rmdir "$snapshots"/v[12]
 fails_with 2 "is in the future" "and so is a time that has not come" undelete "$mnt/colour" --at 2999-01-01
 mkdir "$mnt/two" && touch "$mnt"/two/{x,y} && mkdir "$snapshots/two" && rm "$mnt"/two/{x,y}
 undelete "$mnt"/two/{x,never,y} >/dev/null 2>&1

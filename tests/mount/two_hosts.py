@@ -108,6 +108,35 @@ def names(a, b):
 
 
 @case
+def moved_back(a, b):
+    """a directory that the other host has moved can be renamed"""
+    for name in "todo", "todo/job", "done":
+        (a / name).mkdir()
+    (b / "todo/job").rename(b / "done/job")
+    deadline = time.monotonic() + 30  # the kernel is told in the background
+    while (result := outcome(os.rename, a / "done/job", a / "todo/job")) == "ESTALE" and time.monotonic() < deadline:
+        time.sleep(0.01)
+    same(result, None)
+
+
+@case
+def written_then_removed(a, b):
+    """an open file shows the last write before its removal"""
+    for i in range(8):
+        name = f"{i}/f"
+        (a / str(i)).mkdir()
+        (a / name).write_bytes(b"o" * 100000)
+        with raw(b / name) as file:
+            append(a / name, b"new")
+            if i % 2:
+                (a / name).unlink()
+            else:
+                rename_over(a / name, b"other")
+            time.sleep(0.1)  # B has the store keep the file meanwhile
+            same(file.read()[99999:], b"onew")
+
+
+@case
 def attributes(a, b):
     """permissions, times and extended attributes"""
     def may_read():
