@@ -124,7 +124,8 @@ static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsReques
     return NULL;
   const gboolean stays =
       qfs_record_exists(request->record) && request->record->number == last->number;
-  if (!stays && strcmp(last->key, key) == 0)
+  const gboolean has_other_names = qfs_key_is_in(last->key, QFS_LINK_DIR) && last->attr.nlink > 1;
+  if (!stays && !has_other_names && strcmp(last->key, key) == 0)
     qfs_moves_note_locked(fs, last, TRUE);
   qfs_following_keep_locked(fs, inode);
   qfs_notify_attr(fs->notify, inode->ino);

@@ -199,5 +199,9 @@ mount_host one timeout=60000 && mount_host two timeout=60000 || exit 1
 echo short >"$a/first" && ln "$a/first" "$a/second" && copy -q "$a" "$work/one"
 rm "$a/second" && random_bytes 70000 >"$a/second"
 is "$(copy -q "$a" "$work/one" && cmp "$a/second" "$work/two/second" 2>&1)" "" "a long value replaces a hard link in etcd"
+echo old >"$a/x" && ln "$a/x" "$a/y" && ln "$a/x" "$a/z" && copy -q "$a" "$work/one" && ls -l "$work/one" >/dev/null
+rm "$a/x" && copy -q "$a" "$work/one" && echo new >>"$work/one/y"
+is "$(stat -c %h "$work/one/y") $(cat "$work/two/z")" $'2 old\nnew' "a file of which a copy deletes one name lives on under the others"
+rm "$a"/[yz] "$work/one"/[yz]
 follows "$work/one" "$work/two"
 finish

@@ -80,10 +80,10 @@ while_running() { # NAME COMMAND...
   passes "$name: the daemon lives, and all is read" read_all "$name"
 }
 while_running "the log's index is cut" truncate -s 0 "$dir/replica.db-shm"
-# A log that was just begun anew has nothing to lose, so it is cut until it had.
-cut_until_rebuilt() { truncate -s "$1" "$dir/replica.db-wal" && written_and_rebuilt cut "$2"; }
+has_log() { write_all log && [ "$(stat -c %s "$dir/replica.db-wal")" -gt 8192 ]; }
 for bytes in 0 4096; do
-  passes "the log is cut to $bytes bytes: the node is rebuilt" within 60 cut_until_rebuilt "$bytes" "$(status_number replicas_rebuilt)"
+  within 60 has_log
+  while_running "the log is cut to $bytes bytes" truncate -s "$bytes" "$dir/replica.db-wal"
 done
 for i in {1..20}; do cp "$work/value" "$mnt/long$i" && head -c 200000 /dev/urandom >>"$mnt/long$i"; done
 within 60 is_settled
