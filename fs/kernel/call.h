@@ -85,7 +85,7 @@ struct QfsCall {
   gboolean has_handle;  /* GETATTR: of an open file, as lseek(2) asks */
   gboolean cuts;        /* SETATTR, OPEN: the file becomes shorter (pages.h P3) */
   GBytes *data;
-  gpointer extra; /* of an operation of the past; freed without a lock held */
+  gpointer extra; /* of READDIR, and of an operation of the past; freed without a lock held */
   GDestroyNotify extra_free;
   QfsRecord *pin; /* an engine pin is held on its object */
   gboolean got;

@@ -150,31 +150,37 @@ static const char *entry_name(const QfsRecord *record) {
 
 /* --- pages --- */
 
-/* Files that were created and not yet published belong to the listing too. Lock fs->lock. */
-static void add_pending_locked(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, const char *after,
-                               gboolean more) {
-  if (dir->inode->pending_children == 0 || !dir->inode->named)
-    return;
-  const char *last = more && entries->len > 0 ? entry_name(entries->pdata[entries->len - 1]) : NULL;
-  for (GList *l = fs->pending.head; l != NULL; l = l->next) {
-    QfsInode *inode = l->data;
-    if (inode->parent != dir->inode)
-      continue;
-    gsize len;
-    const char *name;
-    qfs_key_split(inode->key, &len, &name);
-    if ((after != NULL && strcmp(name, after) <= 0) || (last != NULL && strcmp(name, last) >= 0))
-      continue;
-    guint at = 0;
-    while (at < entries->len && strcmp(entry_name(entries->pdata[at]), name) < 0)
-      at++;
-    if (at < entries->len && strcmp(entry_name(entries->pdata[at]), name) == 0)
+/* Records for the files of `dir` that are created and not yet published; NULL: there are none. They are taken before the engine is asked: one that is published meanwhile may be missing in its answer, and is no longer pending then. Lock fs->lock. */
+static GPtrArray *find_pending_locked(const QfsFs *fs, const QfsInode *dir) {
+  if (dir->pending_children == 0)
+    return NULL;
+  GPtrArray *pending = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
+    const QfsInode *inode = l->data;
+    if (inode->parent != dir)
       continue;
     QfsRecord *record = qfs_record_new(inode->key);
     record->kind = QFS_KIND_VALUE;
     record->number = inode->st_ino;
     record->attr = inode->attr;
-    g_ptr_array_insert(entries, (gint)at, record);
+    g_ptr_array_add(pending, record);
+  }
+  return pending;
+}
+
+/* Adds those of `pending` (may be NULL) that belong to the page `entries`, and that it lacks. */
+static void add_pending(GPtrArray *entries, const GPtrArray *pending, const char *after,
+                        gboolean more) {
+  const char *last = more && entries->len > 0 ? entry_name(entries->pdata[entries->len - 1]) : NULL;
+  for (guint i = 0; pending != NULL && i < pending->len; i++) {
+    const char *name = entry_name(pending->pdata[i]);
+    if ((after != NULL && strcmp(name, after) <= 0) || (last != NULL && strcmp(name, last) >= 0))
+      continue;
+    guint at = 0;
+    while (at < entries->len && strcmp(entry_name(entries->pdata[at]), name) < 0)
+      at++;
+    if (at == entries->len || strcmp(entry_name(entries->pdata[at]), name) != 0)
+      g_ptr_array_insert(entries, (gint)at, qfs_record_ref(pending->pdata[i]));
   }
 }
 
@@ -361,7 +367,7 @@ static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
   if (next->first != dir->first + dir->entries->len)
     return NULL;
   g_mutex_lock(&fs->lock);
-  if (dir->inode->named) {
+  if (dir->inode->named && dir->inode->pending_children == 0) {
     dir->refs++;
     dir->ahead = g_slice_new(Ahead);
     *dir->ahead = (Ahead){.fs = fs,
@@ -426,8 +432,8 @@ static gboolean is_as_new_locked(const QfsFs *fs, const Ahead *ahead) {
 static void run_readdir(QfsCall *call);
 
 static void list_done(QfsCall *call, QfsRequest *request) {
-  QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
+  g_autoptr(GPtrArray) pending = g_steal_pointer(&call->extra);
   GPtrArray *entries = g_steal_pointer(&request->entries);
   if (request->status == QFS_NOT_FOUND) { /* removed while it is open: it is empty */
     g_clear_pointer(&entries, g_ptr_array_unref);
@@ -437,9 +443,7 @@ static void list_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "listing", request->status);
     return;
   }
-  g_mutex_lock(&fs->lock);
-  add_pending_locked(fs, dir, entries, request->after, request->more);
-  g_mutex_unlock(&fs->lock);
+  add_pending(entries, pending, request->after, request->more);
   g_mutex_lock(&dir->lock);
   dir->changes = call->page_changes;
   dir->generation = call->generation;
@@ -466,8 +470,6 @@ static gboolean take_ahead_unlock(QfsCall *call) {
   }
   g_mutex_lock(&fs->lock);
   const gboolean good = is_as_new_locked(fs, ahead);
-  if (good)
-    add_pending_locked(fs, dir, ahead->entries, ahead->after, ahead->more);
   g_mutex_unlock(&fs->lock);
   if (good) {
     dir->changes = ahead->changes;
@@ -524,6 +526,8 @@ static void fetch_unlock(QfsCall *call, guint64 ordinal) {
   gboolean removed = !dir->inode->named;
   request->key = removed ? NULL : qfs_dir_text(dir->inode->st_ino);
   call->page_changes = dir->inode->changes;
+  call->extra = removed ? NULL : find_pending_locked(fs, dir->inode);
+  call->extra_free = (GDestroyNotify)g_ptr_array_unref;
   g_mutex_unlock(&fs->lock);
   if (removed) {
     qfs_request_free(request);

@@ -128,4 +128,27 @@ wait "$checker"
 is "$(cat "$work/bad")" "" "readers of a name that others move over see whole files"
 within 60 is_settled
 agreement 3 "all owners hold the same rows"
+cat >"$work/made.py" <<'END'
+"""made.py DIRECTORY ROUNDS: how many listings lacked a file that had been made, while it was closed or first written."""
+import os
+import sys
+import threading
+
+top, missed = sys.argv[1], 0
+os.mkdir(top)
+for i in range(int(sys.argv[2])):
+    fds = [os.open(f"{top}/{i}-{k}", os.O_WRONLY | os.O_CREAT) for k in range(4)]
+    writer = threading.Thread(target=os.write, args=(fds[0], b"x"))
+    writer.start()
+    for fd in fds[1:]:
+        os.close(fd)
+    missed += len(os.listdir(top)) != 4
+    writer.join()
+    os.close(fds[0])
+    for k in range(4):
+        os.unlink(f"{top}/{i}-{k}")
+print(missed)
+END
+is "$(for i in 1 2 3 4; do python3 "$work/made.py" "$mnt/made$i" "$(scaled 400)" 2>&1 & done | xargs)" "0 0 0 0" \
+  "a listing has each new file, also one that is stored meanwhile"
 finish
