@@ -27,6 +27,8 @@ endif
 
 root_inc = include_directories('.')
 
+# Each folder lists its own sources. These are the ones that belong to the program and to no library.
+program_sources = []
 subdir('storage')   # storage_lib, storage_dep
 subdir('cluster')   # cluster_lib, cluster_dep
 subdir('fs')        # fs_lib, fs_dep
@@ -35,13 +37,7 @@ etcd_module = shared_module('quorumfs-etcd', etcd_build, name_prefix: '', link_w
   dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden',
   link_args: get_option('b_lundef') ? '-Wl,--no-undefined' : [],
   install: true, install_dir: 'lib/quorumfs', install_mode: 'rw-r--r--', install_tag: 'runtime')
-quorumfs_exe = executable('quorumfs', 'cluster/etcd_module.c', etcd_build,
-  'fs/cli/main.c', 'fs/mount/mount_users.c', 'fs/mount/mount_guard.c', 'fs/mount/daemon.c', 'fs/mount/temporary.c', 'fs/serve.c', 'fs/mount/process_limits.c', 'fs/control/metrics_http.c',
-  'fs/cli/cli.c', 'fs/cli/cli_error.c', 'fs/cli/cli_answers.c', 'fs/cli/cli_rpc.c', 'fs/cli/cli_mount.c', 'fs/cli/cli_umount.c', 'fs/cli/cli_put.c', 'fs/cli/cli_get.c',
-  'fs/cli/cli_delete.c', 'fs/cli/cli_status.c', 'fs/cli/cli_nodes.c', 'fs/cli/cli_partition.c', 'fs/cli/cli_gc.c', 'fs/cli/cli_run.c', 'fs/cli/cli_scrub.c', 'fs/cli/cli_watch.c',
-  'fs/cli/cli_older.c', 'fs/mount/remount.c', 'fs/cli/cli_top.c', 'fs/cli/top_frame.c', 'fs/cli/top_screen.c', 'fs/cli/cli_with.c',
-  'fs/cli/cli_undelete.c', 'fs/undelete/restore.c', 'fs/undelete/make_like.c',
-  'fs/cli/cli_copy.c', 'fs/cli/copy_side.c', 'fs/copy/channel.c', 'fs/copy/copy.c', 'fs/copy/entry.c', 'fs/copy/links.c', 'fs/copy/transfer.c', 'fs/copy/tree.c', 'fs/copy/workers.c',
+quorumfs_exe = executable('quorumfs', program_sources, etcd_build,
   dependencies: [fs_dep, fuse_dep, json_dep, microhttpd_dep], link_args: '-Wl,--build-id=sha1',
   link_depends: etcd_module, install: true)
 install_symlink('mount.fuse.quorumfs', pointing_to: get_option('prefix') / get_option('bindir') / 'quorumfs',

@@ -36,14 +36,6 @@ fail() {
   exit 2
 }
 
-# Opened, because a container may have the device and no right to use it.
-check_fuse() {
-  local said
-  [ -e /dev/fuse ] || fail "/dev/fuse is missing: load the module with 'modprobe fuse' (in a container: give it the device)"
-  said=$( (: <>/dev/fuse) 2>&1) ||
-    fail "/dev/fuse: ${said##*: }; root allows it by 'chmod 666 /dev/fuse' (in a container: give it the device)"
-}
-
 install_missing() {
   # shellcheck source=tests/lib/packages.sh
   . "$top/tests/lib/packages.sh"
@@ -140,7 +132,9 @@ if [ "$mode" = unmount ]; then
   [ "${#options[@]}" -eq 0 ] || fail "-u takes no options; see mount.sh --help"
   unmount "$mountpoint"
 fi
-check_fuse
+# shellcheck source=tests/lib/fuse.sh
+. "$top/tests/lib/fuse.sh"
+problem=$(check_fuse) || fail "$problem"
 install_missing
 build_program
 QUORUMFS_UNMOUNT="$0 -u" exec "$program" mount --create --remove --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"

@@ -1,38 +1,34 @@
-# The state machine of a host; the simulator builds it, too.
+# The state machine of a host. It has no threads or sockets, so the simulator builds it too.
 etcd_host_sources = files(
   'host.c',
   'host_status.c',
-  'coherence/announce.c',
-  'coherence/lock_list.c',
-  'coherence/locks.c',
-  'coherence/read_leases.c',
-  'coherence/turns.c',
-  'coherence/visibility.c',
-  'gc/collector.c',
-  'gc/disposal.c',
-  'gc/scan.c',
-  'gc/tombstones.c',
-  'log/cache.c',
-  'log/commit.c',
-  'log/mirror.c',
-  'log/numbers.c',
-  'log/session.c',
-  'protocol/codec.c',
-  'protocol/future.c',
-  'protocol/schema.c',
-  'protocol/txn.c',
-  'requests/call.c',
-  'requests/change.c',
-  'requests/get.c',
-  'requests/list.c',
-  'requests/lock.c',
-  'requests/read.c',
-  'requests/stage.c',
-  'requests/transaction.c',
-  'requests/writes.c',
-  'values/chunk_map.c',
-  'values/download.c',
-  'values/pieces.c',
-  'values/pins.c',
-  'values/upload.c',
 )
+# The code that connects the state machine to the network and to the daemon.
+etcd_io_sources = []
+subdir('client')
+subdir('coherence')
+subdir('gc')
+subdir('log')
+subdir('protocol')
+subdir('requests')
+subdir('runtime')
+subdir('values')
+
+etcd_libraries = [
+  dependency('gio-2.0', version: '>= 2.74'),
+  dependency('libcurl', version: '>= 7.88'),
+  dependency('libnghttp2', version: '>= 1.52'),
+  dependency('libprotobuf-c', version: '>= 1.4'),
+]
+# The top level links this library into a module (cluster/etcd_module.h), next to the program.
+etcd_lib = static_library('etcd', etcd_host_sources, etcd_io_sources, etcd_rpc_code,
+  dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden')
+
+# A hash of the module's code, with which the program recognises a module from another build.
+etcd_objects = []
+foreach lib : [etcd_lib, cluster_lib, storage_lib]
+  etcd_objects += lib.extract_all_objects(recursive: false)
+endforeach
+etcd_build = custom_target(input: etcd_objects, output: 'etcd_build.c', capture: true,
+  command: ['sh', '-c',
+    '''printf 'const char qfs_etcd_build[] = "%.40s";' "$(cat "$@" | sha1sum)"''', 'sh', '@INPUT@'])

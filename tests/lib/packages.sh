@@ -12,6 +12,7 @@ meson meson
 ninja ninja-build
 pkg-config pkg-config
 fusermount3 fuse3
+protoc-c protobuf-c-compiler
 END
   printf '#include <stdio.h>\n' | cc -E - >/dev/null 2>&1 || echo libc6-dev
   while IFS='|' read -r module package; do

@@ -6,6 +6,10 @@
 #   is "$(cat "$mnt/k")" v "a value is read back"
 #   finish
 #
+# Every random choice derives from $SEED, which is 1 unless the caller sets it. This file seeds
+# $RANDOM with it and provides random_bytes (tests/lib/bin) in place of /dev/urandom. Bash reseeds
+# $RANDOM in every subshell, so a subshell that draws numbers must assign RANDOM itself.
+#
 # Tests run beside each other. So each has its mounts in a namespace of its own: what another one starts keeps none of them in use.
 #
 # With OVER_ETCD=plain or tls the store is in three etcd members and an object store (etcd.sh), and is
@@ -29,7 +33,18 @@ QUORUMFS=${QUORUMFS:-$top/build/quorumfs}
   echo "Bail out! $QUORUMFS is not there: build it, or name it in QUORUMFS"
   exit 1
 }
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-600}
+# shellcheck source=tests/lib/fuse.sh
+. "$top/tests/lib/fuse.sh"
+if ! check_fuse >/dev/null; then
+  echo "1..0 # SKIP needs a usable /dev/fuse"
+  exit 0
+fi
+WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-900}
+# Debian keeps tools such as mkfs and ip out of an ordinary user's PATH.
+export PATH=$top/tests/lib/bin:$PATH:/usr/sbin:/sbin
+export SEED=${SEED:-1}
+RANDOM=$SEED
+echo "# seed $SEED"
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-test-XXXXXX")
 mnt=$work/mnt
@@ -53,10 +68,24 @@ not_ok() {
   [ $# -lt 2 ] || diag "$2"
 }
 
+# skip NAME REASON: reports a check that cannot run here. CI accepts only the reasons in
+# tests/lib/unavoidable_skips.txt.
 skip() {
   points=$((points + 1))
   printf 'ok %d - %s # SKIP %s\n' "$points" "$1" "$2"
 }
+
+is_root() { [ "$(id -u)" -eq 0 ]; }
+# needs_root NAME: succeeds for root; for any other user it reports NAME as skipped and fails.
+needs_root() { is_root || ! skip "$1" "needs root"; }
+# The mount option allow_other for root. It is empty for other users, who may not use that option.
+allow_other=
+# shellcheck disable=SC2034
+! is_root || allow_other=allow_other
+
+# excused COUNT TOTAL DESCRIPTION: reports samples that were not judged because the machine was too
+# slow. Only tests of the soak tier may do this; tests/run.sh fails a test of any other tier for it.
+excused() { diag "excused: $1 of $2 $3"; }
 
 is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
 # has_nodes NAME: guards points that are about nodes; over etcd it reports them as skipped.
@@ -123,9 +152,6 @@ within() {
     sleep 0.05
   done
 }
-
-# random_bytes COUNT: in few writes; head(1) makes one for each 4 KiB.
-random_bytes() { dd if=/dev/urandom bs=1000000 count="$1" iflag=count_bytes,fullblock status=none; }
 
 now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
 

@@ -16,14 +16,14 @@ sim = executable('sim',
 
 # Every 20th seed runs on SQLite. Longer campaigns are run by hand: tests/sim/run.sh.
 test('survivable faults', sim, args: ['--tap', 'survivable', '--seeds', '4000'],
-  suite: 'sim', protocol: 'tap', timeout: 1800, is_parallel: false)
+  suite: 'full', protocol: 'tap', timeout: 1800, is_parallel: false)
 test('unlimited faults', sim, args: ['--tap', 'unlimited', '--unlimited', '--seeds', '1000', '--start', '100001'],
-  suite: 'sim', protocol: 'tap', timeout: 900, is_parallel: false)
+  suite: 'full', protocol: 'tap', timeout: 900, is_parallel: false)
 test('the past', sim, args: ['--tap', 'past', '--past', '--seeds', '600', '--start', '200001'],
-  suite: 'sim', protocol: 'tap', timeout: 900, is_parallel: false)
+  suite: 'full', protocol: 'tap', timeout: 900, is_parallel: false)
 test('mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
-  env: {'SIM': sim.full_path()}, suite: 'sim', protocol: 'tap', timeout: 1800, is_parallel: false)
-test('directed', sim, args: ['--directed', '--tap', 'directed'], suite: 'sim', protocol: 'tap', timeout: 120)
-test('hosts over etcd', sim, args: ['--scenario', '/etcd', '--tap', 'directed'], suite: 'sim', protocol: 'tap', timeout: 900)
+  env: {'SIM': sim.full_path()}, suite: 'full', protocol: 'tap', timeout: 1800, is_parallel: false)
+test('directed', sim, args: ['--directed', '--tap', 'directed'], suite: 'full', protocol: 'tap', timeout: 120)
+test('hosts over etcd', sim, args: ['--scenario', '/etcd', '--tap', 'directed'], suite: 'full', protocol: 'tap', timeout: 900)
 test('same seed, same trace', sim, args: ['--tap', 'same'],
-  suite: 'sim', protocol: 'tap', timeout: 120, is_parallel: false)
+  suite: 'full', protocol: 'tap', timeout: 120, is_parallel: false)

@@ -17,7 +17,7 @@ FLOORS = [
     "cluster/replicas/requests", "cluster/replicas/gc", "cluster/replicas/past", "cluster/replicas/rebalance", "cluster/replicas/repair",
     "cluster/replicas/recovery", "cluster/replicas/runtime",
     "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/gc", "cluster/etcd/requests", "cluster/etcd",
-    "cluster/etcd/client/generated", "cluster/etcd/client", "cluster/etcd/runtime",
+    "cluster/etcd/client", "cluster/etcd/runtime",
     "fs/util", "fs/mount", "fs/kernel", "fs/control", "fs/past", "fs/ops", "fs", "fs/copy", "fs/undelete", "fs/cli",
 ]
 SHARED = "cluster/replicas"  # the coordinator itself, which all its rooms belong to

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/client/generated/rpc.pb-c.h"
+#include "cluster/etcd/client/rpc.pb-c.h"
 #include "cluster/etcd/client/grpc.h"
 #include "cluster/etcd/protocol/txn.h"
 

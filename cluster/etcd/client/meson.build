@@ -1,0 +1,17 @@
+etcd_io_sources += files(
+  'bucket.c',
+  'calls.c',
+  'dial.c',
+  'grpc.c',
+  'http.c',
+  'login.c',
+  'member.c',
+  'members.c',
+  'rpc.c',
+  's3.c',
+  'watch.c',
+)
+
+etcd_rpc_code = custom_target(input: 'rpc.proto', output: ['rpc.pb-c.c', 'rpc.pb-c.h'],
+  command: [find_program('protoc-c'), '--proto_path=' + meson.current_source_dir(),
+    '--c_out=@OUTDIR@', 'rpc.proto'])

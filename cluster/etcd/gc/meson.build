@@ -1,0 +1,6 @@
+etcd_host_sources += files(
+  'collector.c',
+  'disposal.c',
+  'scan.c',
+  'tombstones.c',
+)

@@ -1,0 +1,7 @@
+etcd_host_sources += files(
+  'cache.c',
+  'commit.c',
+  'mirror.c',
+  'numbers.c',
+  'session.c',
+)

@@ -1,0 +1,11 @@
+etcd_host_sources += files(
+  'call.c',
+  'change.c',
+  'get.c',
+  'list.c',
+  'lock.c',
+  'read.c',
+  'stage.c',
+  'transaction.c',
+  'writes.c',
+)

@@ -1,0 +1,7 @@
+etcd_host_sources += files(
+  'chunk_map.c',
+  'download.c',
+  'pieces.c',
+  'pins.c',
+  'upload.c',
+)

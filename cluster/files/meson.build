@@ -1,0 +1,11 @@
+cluster_sources += files(
+  'create.c',
+  'directories.c',
+  'files.c',
+  'import.c',
+  'links.c',
+  'remove.c',
+  'rename.c',
+  'versions.c',
+  'write.c',
+)

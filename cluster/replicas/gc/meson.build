@@ -1,0 +1,4 @@
+cluster_sources += files(
+  'chunk_gc.c',
+  'tombstone_gc.c',
+)

@@ -1,0 +1,4 @@
+cluster_sources += files(
+  'node.c',
+  'node_serve.c',
+)

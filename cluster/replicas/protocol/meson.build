@@ -1,0 +1,7 @@
+cluster_sources += files(
+  'env.c',
+  'link_faults.c',
+  'message.c',
+  'placement.c',
+  'range_digest.c',
+)

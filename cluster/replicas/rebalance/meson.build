@@ -1,0 +1,5 @@
+cluster_sources += files(
+  'rebalance.c',
+  'remove_strays.c',
+  'resize.c',
+)

@@ -1,0 +1,18 @@
+cluster_sources += files(
+  'chunked_values.c',
+  'deferred_copies.c',
+  'disk_space.c',
+  'hedged_reads.c',
+  'key_state.c',
+  'new_directories.c',
+  'op.c',
+  'past_state.c',
+  'prerequisites.c',
+  'quota.c',
+  'read_chunks.c',
+  'read_record.c',
+  'record_cache.c',
+  'replicated_write.c',
+  'rest.c',
+  'settle.c',
+)

@@ -1,0 +1,14 @@
+cluster_sources += files(
+  'awake_clock.c',
+  'delay_line.c',
+  'effects.c',
+  'engine_embedded.c',
+  'env_thread.c',
+  'node_thread.c',
+  'read_thread.c',
+  'reader_pool.c',
+  'store.c',
+  'store_conf.c',
+  'store_keeper.c',
+  'store_lost.c',
+)

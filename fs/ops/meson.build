@@ -1,0 +1,17 @@
+fs_sources += files(
+  'ops_attr.c',
+  'ops_control.c',
+  'ops_copy.c',
+  'ops_dir.c',
+  'ops_file.c',
+  'ops_flush.c',
+  'ops_keys.c',
+  'ops_link.c',
+  'ops_lock.c',
+  'ops_name.c',
+  'ops_open.c',
+  'ops_rpc.c',
+  'ops_space.c',
+  'ops_xattr.c',
+  'xattr_stored.c',
+)

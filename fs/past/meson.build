@@ -1,0 +1,7 @@
+fs_sources += files(
+  'files.c',
+  'listing.c',
+  'moments.c',
+  'nodes.c',
+  'routing.c',
+)

@@ -1,0 +1,4 @@
+program_sources += files(
+  'make_like.c',
+  'restore.c',
+)

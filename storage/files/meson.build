@@ -1,0 +1,8 @@
+storage_sources += files(
+  'chunk_file.c',
+  'dying.c',
+  'file_watch.c',
+  'lock_file.c',
+  'plain_file.c',
+  'side_file.c',
+)

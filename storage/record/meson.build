@@ -1,0 +1,7 @@
+storage_sources += files(
+  'checksum.c',
+  'past_key.c',
+  'record.c',
+  'spans.c',
+  'xattrs.c',
+)

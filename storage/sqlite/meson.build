@@ -1,0 +1,18 @@
+storage_sources += files(
+  'bad_row.c',
+  'checkpoint.c',
+  'chunk.c',
+  'connection.c',
+  'intent.c',
+  'label.c',
+  'meta.c',
+  'quarantine.c',
+  'read_cache.c',
+  'record_store.c',
+  'row.c',
+  'schema.c',
+  'shm_guard.c',
+  'statements.c',
+  'tables.c',
+  'version_cache.c',
+)
