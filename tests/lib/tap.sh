@@ -223,6 +223,12 @@ kill_daemon() {
   wait "$daemon" 2>/dev/null
 }
 
+# pause_daemon: sends SIGSTOP and waits until every thread has stopped. Continue with `kill -CONT "$daemon"`.
+pause_daemon() {
+  kill -STOP "$daemon"
+  within 60 not grep -qs '^State:.[^TZ]' "/proc/$daemon"/task/*/status
+}
+
 # Prints those of $work/pids that are still processes of this test. The number of one that has ended is soon a stranger's.
 export STARTED_BY_TEST=$work
 own_processes() {

@@ -19,7 +19,7 @@ mount_tests = {
   'completion': {'tier': 'full'},
   'concurrency': {'tier': 'full'},
   'copy': {'tier': 'full'},
-  'crash': {'tier': 'default'},
+  'crash': {'tier': 'default', 'soak': ['CRASH_ROUNDS=5']},
   'crossing': {'tier': 'full'},
   'damage': {'tier': 'full'},
   'deb': {'tier': 'system'},
@@ -28,14 +28,14 @@ mount_tests = {
   'earlier_store': {'tier': 'full'},
   'etcd_bucket': {'tier': 'full'},
   'etcd_failover': {'tier': 'full'},
-  'etcd_guide': {'tier': 'full'},
-  'etcd_histories': {'tier': 'full'},
-  'etcd_hosts': {'tier': 'full'},
+  'etcd_guide': {'tier': 'system'},
+  'etcd_histories': {'tier': 'system', 'soak': ['OPERATIONS=20000', 'TIMING_CHECKS=yes']},
+  'etcd_hosts': {'tier': 'full', 'soak': ['SCRAMBLE_STEPS=400', 'TIMING_CHECKS=yes']},
   'etcd_login': {'tier': 'full'},
   'etcd_mounting': {'tier': 'full'},
   'etcd_open': {'tier': 'full'},
-  'etcd_status': {'tier': 'full'},
-  'etcd_values': {'tier': 'full'},
+  'etcd_status': {'tier': 'system'},
+  'etcd_values': {'tier': 'full', 'soak': []},
   'events': {'tier': 'full'},
   'evict': {'tier': 'full'},
   'exercise': {'tier': 'full', 'soak': ['EXERCISE_SEEDS=12']},
@@ -59,7 +59,7 @@ mount_tests = {
   'listing': {'tier': 'full'},
   'listing_again': {'tier': 'full', 'alone': true},
   'log': {'tier': 'full'},
-  'lost_at_rest': {'tier': 'default'},
+  'lost_at_rest': {'tier': 'default', 'soak': ['LOSSES=all', 'TIMED=1']},
   'lost_data': {'tier': 'full'},
   'lost_directories': {'tier': 'full'},
   'metrics': {'tier': 'full'},
@@ -156,6 +156,12 @@ foreach name : ['exercise', 'links', 'listing', 'listing_again', 'one_key', 'ove
     'sparse', 'tools']
   etcd_options += {name: 'read_leases'}
 endforeach
+# The core tests kill no daemon, so their leases can be long enough to outlast any stall.
+foreach name : etcd_core
+  etcd_options += {name: 'lease=3600' + (name in etcd_options ? ',' + etcd_options[name] : '')}
+endforeach
+# --full runs these tests with tests/lib/s3_server.py, and --system repeats them as s3rver-NAME.
+also_over_s3rver = ['etcd_values']
 
 embedded_only = []
 foreach reason, names : not_over_etcd
@@ -179,6 +185,9 @@ foreach name, entry : mount_tests
   if entry['tier'] != 'soak' and name not in embedded_only and not name.startswith('etcd_')
     runs += [['etcd', name in etcd_core ? 'full' : 'system', etcd_sizes + ['OVER_ETCD=' + etcd_setups.get(name, 'plain'),
       'OVER_ETCD_OPTIONS=' + etcd_options.get(name, '')]]]
+  endif
+  if name in also_over_s3rver
+    runs += [['s3rver', 'system', ['S3_SERVER=s3rver']]]
   endif
   foreach run : runs
     # The script's own watchdog fires before meson's timeout, so that nothing stays mounted.

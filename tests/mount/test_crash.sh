@@ -2,7 +2,7 @@
 # Goal: after kill -9 of the daemon every acknowledged write is there, and nothing half-written.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-rounds=${CRASH_ROUNDS:-5}
+rounds=${CRASH_ROUNDS:-3}
 mount_store || exit 1
 
 # Writes values of 1 to 40 repeated lines; a value is acknowledged once its number is in the journal.
@@ -43,6 +43,11 @@ check_key() { # WRITER SLOT
   fi
 }
 
+# Succeeds when every writer has had COUNT writes acknowledged in this round.
+all_have_written() { # COUNT
+  [ "$(grep -lx "[0-9] $round $1" "$work"/journal? | wc -l)" -eq 4 ]
+}
+
 for ((round = 1; round <= rounds; round++)); do
   rm -f "$work/stop"
   writers=()
@@ -51,9 +56,8 @@ for ((round = 1; round <= rounds; round++)); do
     writer "$w" "$round" &
     writers+=($!)
   done
-  target=$(($(cat "$work"/journal? | wc -l) + 100 * round))
-  enough() { [ "$(cat "$work"/journal? | wc -l)" -ge "$target" ]; }
-  within 60 enough || diag "the writers are slow"
+  # Each writer creates all of its keys before the first kill, so a kill can interrupt only an overwrite.
+  within 120 all_have_written $((25 * round)) || not_ok "round $round: the writers make progress"
   kill_daemon
   touch "$work/stop"
   wait "${writers[@]}"

@@ -1,11 +1,18 @@
 #!/usr/bin/env bash
-# Goal: any two of five nodes may be lost between two mounts, however the daemon ended, once three seconds were quiet: their
+# Goal: any two of five nodes may be lost between two mounts, however the daemon ended, if the store was idle: their
 # directories are gone, empty, or restored from an older copy. Every key is read, listed, overwritten and deleted as if nothing had
-# happened, and no command is needed. LOSSES=all crosses each way with each pair and each kind of loss; else each pair meets
-# each way and each kind, but not each two of them.
+# happened, and no command is needed.
+#
+# By default each way of ending meets each kind of loss, and each pair of nodes is lost at least twice. LOSSES=all tries every
+# combination of way, kind and pair.
+#
+# By default the daemon ends after it reports that all writes are settled. TIMED=1 tests the documented times instead, which a
+# slow machine can miss: an unmount directly after the last write, and a kill three seconds after it.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-losses=${LOSSES:-some}
+# A round tries each kind of loss on another pair. Ten rounds give each kind all ten pairs.
+rounds_per_way=2
+[ "${LOSSES-}" != all ] || rounds_per_way=10
 live=$work/live disk=$work/disk
 kinds=(gone empty older)
 program=$QUORUMFS
@@ -51,15 +58,18 @@ END
 mount_store || exit 1
 python3 "$work/keys.py" "$mnt" write older
 for i in 1 2 3 4 5 6; do echo older >"$mnt/d/deleted$i"; done
+within 60 is_settled
 unmount_store
 cp -a "$store" "$work/older"
 mount_store || exit 1
 rm "$mnt"/d/deleted*
+sync "$mnt/d" # This stores the directory's times, which would otherwise be written a second later.
+within 60 is_settled
 unmount_store
 cp -a "$store" "$work/begun"
 
-quiet() { # the three seconds that the store is promised to need; where the machine stands still, that is one nap
-  for _ in {1..30}; do sleep 0.1; done
+quiet() { # With TIMED=1, waits for three seconds in short steps, so that a stall of the machine counts as one step.
+  [ -z "${TIMED-}" ] || for _ in {1..30}; do sleep 0.1; done
 }
 # Each leaves in $work/WAY the store as it was when its daemon had ended.
 unmounted() { "$QUORUMFS" umount "$mnt"; wait "$daemon"; }
@@ -80,6 +90,7 @@ for way in unmounted terminated killed without_power; do
   fi
   mount_store history_step=3600000 || exit 1 # no moment becomes due in the quiet time
   python3 "$work/keys.py" "$mnt" write newest
+  [ -n "${TIMED-}" ] || passes "$way: the writes are settled" within 60 is_settled
   "$way"
   mv "$store" "$work/$way"
   rm -rf "$live"
@@ -105,10 +116,10 @@ try_without() { # WAY NODE NODE KIND: a line if something is wrong
   "$QUORUMFS" mount -f -o "store=$place/store,timeout=$request_timeout_ms" "$place/mnt" >"$place/out" 2>"$place/log" 9>&- &
   pid=$!
   echo "$pid" >>"$work/pids"
-  within 60 began "$place/out" "$pid"
+  within 120 began "$place/out" "$pid"
   if ! grep -q '^mounted' "$place/out"; then
     echo "$1, nodes $2 and $3 $4: does not serve: $(tail -1 "$place/log")"
-  elif ! said=$(timeout 60 python3 "$work/keys.py" "$place/mnt" use newest 2>&1); then
+  elif ! said=$(timeout 120 python3 "$work/keys.py" "$place/mnt" use newest 2>&1); then
     echo "$1, nodes $2 and $3 $4: $said"
   fi
   kill -TERM "$pid"
@@ -120,17 +131,16 @@ pairs=(1\ 2 1\ 3 1\ 4 1\ 5 2\ 3 2\ 4 2\ 5 3\ 4 3\ 5 4\ 5)
 turn=0
 for way in unmounted terminated killed without_power; do
   tried=0
-  for pair in "${!pairs[@]}"; do
+  for ((round = 0; round < rounds_per_way; round++, turn++)); do
+    tries=()
     for kind in 0 1 2; do
-      [ "$losses" = all ] || [ "$kind" -eq $(((pair + turn) % 3)) ] || continue
-      while [ "$(jobs -rp | wc -l)" -ge 5 ]; do wait -n; done # the watchdog is one of them
-      # shellcheck disable=SC2086
-      try_without "$way" ${pairs[pair]} "${kinds[kind]}" >>"$work/$way.wrong" &
+      read -r first second <<<"${pairs[(3 * turn + kind + SEED) % ${#pairs[@]}]}"
+      try_without "$way" "$first" "$second" "${kinds[kind]}" >>"$work/$way.wrong" &
+      tries+=($!)
       tried=$((tried + 1))
     done
+    wait "${tries[@]}"
   done
-  while [ "$(jobs -rp | wc -l)" -gt 1 ]; do wait -n; done
   is "$(cat "$work/$way.wrong")" "" "$way: without any two nodes everything is there, and goes on ($tried losses)"
-  turn=$((turn + 1))
 done
 finish

@@ -48,14 +48,9 @@ is "$?" 0 "but it may crash"
 exec 5>&-
 passes "the log tells of an empty value that was not stored" within 60 grep -q "emptied file of 'key2' failed" "$work/log"
 fails_with 1 "Host is down" "truncate tells so" truncate -s 0 "$mnt/key2"
-started=$(now_ms)
-failed=0
-for ((i = 0; i < keys; i++)); do
-  limited 30 bash -c "echo third >'$mnt/key$i'" 2>/dev/null || failed=$((failed + 1))
-done
-elapsed=$(($(now_ms) - started))
-is "$failed" "$keys" "then every write fails"
-passes "each within a second (all: $elapsed ms)" test "$elapsed" -lt $((keys * 1000))
+for ((i = 0; i < keys; i++)); do echo third >"$mnt/key$i"; done 2>"$work/errors"
+is "$(grep -c 'Host is down' "$work/errors")" "$keys" "then every write fails"
+is "$(status_number timed_out)" 0 "none of them waits for its deadline"
 fails_with 1 "Host is down" "with 'Host is down' from a shell" bash -c "echo third >'$mnt/key0'"
 fails_with 1 "Host is down" "from put" "$QUORUMFS" put "$mnt/key0" third
 fails_with 1 "Host is down" "from rm" rm "$mnt/key0"
@@ -63,10 +58,11 @@ fails_with 1 "Host is down" "from mkdir" mkdir "$mnt/other"
 fails_with 1 "Host is down" "from a new key" bash -c "echo third >'$mnt/fresh'"
 wrong=0 read=0
 for ((i = 0; i < keys; i++)); do
-  if value=$(limited 30 cat "$mnt/key$i" 2>/dev/null); then
-    read=$((read + 1))
-    [ "$value" = "second $i" ] || wrong=$((wrong + 1))
-  fi
+  case $(cat "$mnt/key$i" 2>&1) in
+  "second $i") read=$((read + 1)) ;;
+  *"Host is down") ;;
+  *) wrong=$((wrong + 1)) ;;
+  esac
 done
 is "$wrong" 0 "no read gives anything but the last acknowledged value"
 passes "reads go on where an in-sync holder is up ($read of $keys)" test "$read" -ge 1
@@ -119,7 +115,7 @@ is "$(find "$mnt" -maxdepth 1 -name 'key?' | wc -l)" 0 "deleted keys do not retu
 fails_with 1 "No such file" "not for cat either" cat "$mnt/key5"
 unmount_store
 mount_store || exit 1
-is "$(ls "$mnt" | wc -l)" $((keys - 10)) "nor after a remount"
+is "$(find "$mnt" -mindepth 1 | wc -l)" $((keys - 10)) "nor after a remount"
 
 for i in 1 2; do set_state "$i" down; done
 passes "all keys are written by three nodes" write_all fourth
@@ -128,7 +124,33 @@ for i in 3 5; do set_state "$i" down; done
 passes "two are taken up and two others down at once, and all keys write" write_all fifth
 passes "and read" read_all fifth
 
+# The demonstration in the README: two node directories are deleted while the store is mounted.
 unmount_store
+store=$work/demo
+mount_store || exit 1
+echo blue >"$mnt/colour"
+passes "a new store gets more keys" write_all first
+sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
+within 60 is_settled
+pause_daemon # A running node could create new files before rm removes its directory.
+passes "the directories of two nodes are deleted" rm -r "$store"/node-{1,2}
+kill -CONT "$daemon"
+is "$(cat "$mnt/colour")" blue "a key is read without them"
+echo green >"$mnt/colour"
+is "$(cat "$mnt/colour")" green "the key is overwritten without them"
+# An idle node checks its files only once per request timeout, so this function keeps the nodes in use.
+both_are_rebuilt() {
+  touch "$mnt/colour" "$mnt"/key? && [ "$(status_number replicas_rebuilt)" -eq 2 ] &&
+    [ "$(head -1 "$mnt/.quorumfs/status")" = "HEALTHY: all 5 nodes are up; any 2 may fail" ]
+}
+passes "both nodes are rebuilt and the store is healthy" within 60 both_are_rebuilt
+agreement 3 "every key has three copies again"
+set_state 3 down && set_state 4 down
+is "$? $(cat "$mnt/colour")" "0 green" "two other nodes can then be taken down"
+passes "the keys from before the loss are intact" read_all first
+
+unmount_store
+store=$work/store
 mkdir "$work/disk"
 mount_store "node1=$work/disk/node" || exit 1
 set_state 1 down
