@@ -7,8 +7,12 @@
 #
 # Each test has a loopback address of its own, so ports never collide, and a member that restarts
 # finds its port free. The exit trap of tap.sh ends the servers, after the mounts.
+#
+# A machine that stalls must not change a result. Requests and leases therefore get long time limits
+# unless a test sets its own, and every test must tolerate an election at any time.
 
 [ -z "${etcd_host-}" ] || return 0
+: "${top:?source tap.sh first}" "${work:?}"
 # shellcheck source=tests/lib/packages.sh
 . "$top/tests/lib/packages.sh"
 
@@ -26,6 +30,7 @@ etcd_endpoints= # "URL+URL+URL"
 etcd_login=     # ",cacert=...": the mount options of TLS and of the user
 s3_options=     # ",chunks=..."
 declare -gA host_pid
+request_timeout_ms=${request_timeout_ms:-120000}
 
 # The argument of -o for the servers that were started.
 etcd_options() { echo "engine=etcd,endpoints=$etcd_endpoints$etcd_login$s3_options"; }
@@ -69,17 +74,27 @@ make_certificate() {
 member_url() { echo "$etcd_scheme://$etcd_host:2379$1"; }
 peer_url() { echo "http://$etcd_host:2380$1"; }
 
-# etcdctl as etcd's root: at one member; at any.
-member_ctl() { etcdctl --endpoints "$(member_url "$1")" "${etcdctl_flags[@]}" "${@:2}"; }
+# Runs etcdctl as etcd's root user: member_ctl N ARGUMENT... at one member, etcd_ctl at any member.
+member_ctl() { etcd_endpoints=$(member_url "$1") etcd_ctl "${@:2}"; }
 etcd_ctl() {
-  etcdctl --endpoints "${etcd_endpoints//+/,}" --dial-timeout 30s --command-timeout 60s \
-    "${etcdctl_flags[@]}" "$@"
+  local attempt errors status
+  for attempt in 1 2 3 4 5; do
+    status=0
+    { errors=$(etcdctl --endpoints "${etcd_endpoints//+/,}" --dial-timeout 60s --command-timeout 60s \
+      "${etcdctl_flags[@]}" "$@" 2>&1 >&3) || status=$?; } 3>&1
+    # Unlike a mount, etcdctl gives up if an election or a stall interrupts its request. The
+    # interrupted request may have been applied.
+    [[ $attempt -eq 1 || ! $errors =~ (already exists|is not granted|lease not found) ]] || return 0
+    [[ $status -ne 0 && $errors =~ (request timed out|leader changed|no leader|invalid auth token) ]] || break
+  done
+  [ -z "$errors" ] || echo "$errors" >&2
+  return "$status"
 }
 
 # start_member N: does not wait, for a member without a majority never serves.
 start_member() {
   # With one thread and few collections it takes less of the processors.
-  start_server "m$1" env GOMAXPROCS=1 GOGC=400 \
+  GOMAXPROCS=1 GOGC=400 start_server "m$1" \
     etcd --name "m$1" --data-dir "$etcd_dir/m$1" --logger zap --log-level warn \
     --listen-client-urls "$(member_url "$1")" --advertise-client-urls "$(member_url "$1")" \
     --listen-peer-urls "$(peer_url "$1")" --initial-advertise-peer-urls "$(peer_url "$1")" \
@@ -104,7 +119,7 @@ restart_member() {
 # Prints the number of the leader; waits for an election.
 etcd_leader() {
   local leader
-  within 60 find_leader && echo "$leader"
+  within 120 find_leader && echo "$leader"
 }
 find_leader() {
   for leader in 1 2 3; do
@@ -114,22 +129,27 @@ find_leader() {
   return 1
 }
 
-# start_etcd [tls] [users] [--FLAG-OF-ETCD=VALUE]...
+# start_etcd [single] [tls] [users] [--FLAG-OF-ETCD=VALUE]...
+#   single only member 1 runs, so that no election can interrupt a request
 #   tls    clients need a certificate; the mounts have that of "alice"
 #   users  only alice has rights, and only to keys that begin with /quorumfs. Without tls she logs
 #          in with the password in $work/password
 start_etcd() {
-  local word users=no member
+  local word users=no member members=(1 2 3)
   for word in "$@"; do
     case $word in
+    single) members=(1) etcd_flags+=(--initial-cluster "m1=$(peer_url 1)") ;;
     tls) prepare_tls || return ;;
     users) users=yes etcd_flags+=(--bcrypt-cost 4) ;;
     *) etcd_flags+=("$word") ;;
     esac
   done
-  etcd_endpoints=$(member_url 1)+$(member_url 2)+$(member_url 3)
-  for member in 1 2 3; do start_member $member; done
-  for member in 1 2 3; do await_member $member || return; done
+  etcd_endpoints=
+  for member in "${members[@]}"; do
+    etcd_endpoints+=${etcd_endpoints:++}$(member_url "$member")
+    start_member "$member"
+  done
+  for member in "${members[@]}"; do await_member "$member" || return; done
   [ $users = no ] || add_users >/dev/null
 }
 
@@ -148,34 +168,63 @@ add_users() {
     etcd_ctl role add files && etcd_ctl role grant-permission files --prefix readwrite /quorumfs &&
     etcd_ctl user grant-role alice files && etcd_ctl role add root &&
     etcd_ctl user grant-role root root && etcd_ctl auth enable || return
-  if [ $etcd_scheme = http ]; then
+  if [ "$etcd_scheme" = http ]; then
     etcdctl_flags=(--user root:secret-of-root)
     etcd_login=,user=alice,password_file=$work/password
   fi
 }
 
-# ---- the object store: s3rver, which does not verify signatures ----
+# ---- the object store ----
 
-# start_s3 [tls]: with the bucket "bucket", at $s3_url. After kill_s3 it has its objects still.
+# The server is s3_server.py. With S3_SERVER=s3rver, as in `tests/run.sh --system`, it is s3rver, an
+# independent implementation that does not verify signatures. A test that needs the features of
+# s3_server.py unsets S3_SERVER.
+uses_s3rver() { [ "${S3_SERVER-}" = s3rver ]; }
+
+# start_s3 [tls] [--OPTION-OF-THE-SERVER=VALUE]...: serves the bucket "bucket" at $s3_url, with the
+# secret key $s3_secret. The objects survive kill_s3. The log of the server is $etcd_dir/s3.log.
 start_s3() {
-  local flags=() scheme=http trust=
-  if [ "${1-}" = tls ]; then
-    make_certificate s3 || return
-    scheme=https flags=(--cert "$certs/s3.crt" --key "$certs/s3.key")
-    trust=,chunks_cacert=$certs/ca.crt
+  local word flags=() scheme=http trust='' key_id
+  for word in "$@"; do
+    case $word in
+    tls)
+      make_certificate s3 || return
+      scheme=https trust=,chunks_cacert=$certs/ca.crt
+      flags+=(--cert "$certs/s3.crt" --key "$certs/s3.key")
+      ;;
+    --*) flags+=("$word") ;;
+    esac
+  done
+  if uses_s3rver; then
+    key_id=S3RVER s3_secret=S3RVER
+    # It needs DES for listings of several pages.
+    start_server s3 node --openssl-legacy-provider "$s3rver" --silent --directory "$work/s3" \
+      --address "$etcd_host" --port 23799 --no-vhost-buckets "${flags[@]}" --configure-bucket bucket
+  else
+    key_id=lasting s3_secret=secret/of+s3
+    mkdir -p "$work/s3/bucket"
+    # Only Debian's own Python finds the package python3-botocore.
+    start_server s3 /usr/bin/python3 "$top/tests/lib/s3_server.py" "$etcd_host" 23799 "$work/s3" "${flags[@]}"
   fi
-  (umask 077 && echo S3RVER:S3RVER >"$work/s3.key")
+  (umask 077 && echo "$key_id:$s3_secret" >"$work/s3.key")
   s3_url=$scheme://$etcd_host:23799/bucket
   s3_options=,chunks=s3+$s3_url,chunks_key_file=$work/s3.key$trust
-  # It needs DES for listings of several pages.
-  start_server s3 node --openssl-legacy-provider "$s3rver" --silent --directory "$work/s3" \
-    --address "$etcd_host" --port 23799 --no-vhost-buckets "${flags[@]}" --configure-bucket bucket
-  within 120 listens 23799 && return
-  diag "s3rver does not serve (tests/run.sh installs it): $(tail -5 "$etcd_dir/s3.log")"
+  within 120 s3_listens_or_ended && listens 23799 2>/dev/null && return
+  diag "the S3 server did not start (tests/run.sh installs what it needs): $(tail -5 "$etcd_dir/s3.log")"
   return 1
 }
+s3_listens_or_ended() { listens 23799 || has_ended "$(server_pid s3)"; }
 kill_s3() { kill_server s3; }
-count_objects() { find "$work/s3/bucket" -name '*._S3rver_object' | wc -l; }
+
+# find_objects [TEST-OF-FIND]...: prints the files that hold the data of the bucket's objects.
+find_objects() {
+  local pattern='*'
+  ! uses_s3rver || pattern='*._S3rver_object'
+  find "$work/s3/bucket" -ignore_readdir_race -type f -name "$pattern" "$@"
+}
+count_objects() { find_objects -print | wc -l; }
+# remove_object FILE: takes a file that find_objects printed. s3rver keeps metadata beside it.
+remove_object() { if uses_s3rver; then rm "${1%_object}"_*; else rm "$1"; fi; }
 
 # ---- hosts: mounts of the one store ----
 
@@ -183,10 +232,17 @@ count_objects() { find "$work/s3/bucket" -name '*._S3rver_object' | wc -l; }
 mount_host() {
   local mnt=$work/$1 daemon
   is_mounted || mkdir -p "$mnt"
-  store_options=$(etcd_options) mount_store "${2-}" && host_pid[$1]=$daemon
+  store_options=$(etcd_options) mount_store "lease=3600${2:+,$2}" && host_pid[$1]=$daemon
 }
 unmount_host() { mnt=$work/$1 daemon=${host_pid[$1]} unmount_store; }
 kill_host() { daemon=${host_pid[$1]} kill_daemon; }
+# expire_host NAME: revokes the lease of a killed host, as etcd does when the lease expires. The key
+# of the host's seat ends with the ID of that lease, and its value ends with the mountpoint.
+expire_host() {
+  local lease
+  lease=$(etcd_ctl get --prefix /quorumfs/fs/h/seat/ | grep -B1 ":$work/$1\$" | sed -n '1s,.*/,,p')
+  etcd_ctl lease revoke "$lease" >/dev/null
+}
 
 # host_status NAME FILTER: what jq makes of its status.json. host_shows: that is true.
 host_status() { jq -r "$2" "$work/$1/.quorumfs/status.json"; }

@@ -5,6 +5,11 @@ prints what is wrong, and a summary.
 
 Each value is written once, so linearizability can be decided exactly, by zones.
 Source: Gibbons and Korach, "Testing Shared Memories", 1997.
+
+A `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
+values (fs/doc/many-machines.md). Mounts with read leases therefore read only the keys that are
+replaced by a rename. With TIMING_CHECKS=yes they read all keys, and slow mixed reads are excused.
+Each worker draws its operations from $SEED.
 """
 import bisect
 import collections
@@ -16,12 +21,14 @@ import os
 import random
 import sys
 import time
+import zlib
 
 WORKERS_PER_MOUNT = 2
 # A calm key changes so seldom that kernels cache it. Some keys are written, others renamed over.
 BUSY = ["written", "renamed", "d/written", "d/renamed"]
 CALM = [f"calm{i}/{name}" for i in range(6) for name in ("written", "renamed")]
-LOG_SECONDS = 5  # then all go on with a new log, and create it at once
+OPERATIONS_PER_LOG = 500  # After this many operations, all workers race to create a new log.
+TIMING_CHECKS = os.environ.get("TIMING_CHECKS") == "yes"
 OUTAGES = {errno.EIO, errno.EHOSTDOWN, errno.ETIMEDOUT}
 
 # `end` is infinite if it failed: a failed change may take effect at any later time, or never.
@@ -30,7 +37,7 @@ Op = collections.namedtuple("Op", "kind key value start end mount")
 
 def padded(name):
     """Values differ in length, so that a wrong size shows."""
-    return f"{name}{'.' * (hash(name) % 400)}\n"
+    return f"{name}{'.' * (zlib.crc32(name.encode()) % 400)}\n"
 
 
 def write(path, text, flags):
@@ -65,19 +72,22 @@ def perform(kind, path, name):
     return None
 
 
-def choose():
-    logs = [f"d/log{int(time.monotonic() / LOG_SECONDS)}"]
-    kind, keys = random.choices(
+def choose(draw, caches):
+    logs = [f"d/log{succeeded.value // OPERATIONS_PER_LOG}"]
+    kind, keys = draw.choices(
         [("get", BUSY), ("put", BUSY), ("get", CALM), ("put", CALM), ("append", logs),
          ("size", logs)], [30, 12, 40, 0.5, 10, 8])[0]
-    return kind, random.choice(keys)
+    if kind == "get" and caches and not TIMING_CHECKS:
+        keys = [key for key in keys if key.endswith("renamed")]
+    return kind, draw.choice(keys)
 
 
-def work(mount):
+def work(worker, mount, caches):
+    draw = random.Random(f"{os.environ['SEED']} {worker}")
     history, wrong = [], []
     while not os.path.exists(sys.argv[2]) and os.path.exists(os.path.dirname(sys.argv[2])):
-        kind, key = choose()
-        name = f"{os.getpid()}-{len(history)}"
+        kind, key = choose(draw, caches)
+        name = f"{worker}-{len(history)}"
         value, start, end = padded(name) if kind == "put" else name, time.monotonic(), math.inf
         try:
             found = perform(kind, f"{mount}/{key}", name)
@@ -118,10 +128,16 @@ def judge_value(ops):
             yield f"stale: {forward[at][1]} after {first}"
 
 
-def without_slow_mixtures(ops, caching):
-    """A `>` waits only 0.5 s for a reader of the kernel's cache: a slower one may get parts of two values."""
-    values = {op.value for op in ops if op.kind == "put"}
-    return [op for op in ops if op.value in values or op.mount not in caching or op.end - op.start < 0.5]
+def excuse_slow_mixtures(by_key, caching):
+    """Removes the slow cached reads of overwritten keys whose value nobody wrote, and counts them."""
+    reads = excused = 0
+    for key in (key for key in by_key if key.endswith("written")):
+        values = {op.value for op in by_key[key] if op.kind == "put"}
+        cached = [op for op in by_key[key] if op.kind == "get" and op.mount in caching and op.end < math.inf]
+        mixed = {op for op in cached if op.value not in values and op.end - op.start >= 0.5}
+        by_key[key] = [op for op in by_key[key] if op not in mixed]
+        reads, excused = reads + len(cached), excused + len(mixed)
+    print(f"excused: {excused} of {reads} cached reads of overwritten keys were slow and mixed two values")
 
 
 def judge_log(ops, text):
@@ -168,15 +184,19 @@ def main():
         write(f"{mounts[0]}/{key}", "first", os.O_TRUNC)
         by_key[key].append(Op("put", key, "first", 0, 0, ""))
     print("begun", flush=True)
-    with multiprocessing.get_context("fork").Pool(len(mounts) * WORKERS_PER_MOUNT) as pool:
-        for history, errors in pool.map(work, mounts * WORKERS_PER_MOUNT, 1):
+    workers = [(worker, mount, os.path.basename(mount) in caching)
+               for worker, mount in enumerate(mounts * WORKERS_PER_MOUNT)]
+    with multiprocessing.get_context("fork").Pool(len(workers)) as pool:
+        for history, errors in pool.starmap(work, workers, 1):
             wrong += errors
             for op in history:
                 by_key[op.key].append(op)
+    if TIMING_CHECKS:
+        excuse_slow_mixtures(by_key, caching)
     for key, ops in by_key.items():
         path = f"{mounts[0]}/{key}"
         if key in BUSY + CALM:
-            wrong += judge_value(without_slow_mixtures(ops, caching) if key.endswith("written") else ops)
+            wrong += judge_value(ops)
         else:
             wrong += judge_log(ops, read(path) if perform("size", path, "") else "")
     ops = [op for ops in by_key.values() for op in ops if op.mount]
@@ -185,7 +205,7 @@ def main():
         wrong.append("a mount has done nothing")
     for line in wrong[:20]:
         print(line.replace("..", ""))
-    print(f"{succeeded.value} operations {dict(done)}, {len(ops) - succeeded.value} failed,",
+    print(f"{succeeded.value} operations {dict(done)}, {sum(op.end == math.inf for op in ops)} failed,",
           f"{len(wrong)} wrong")
     return bool(wrong)
 

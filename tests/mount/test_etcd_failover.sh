@@ -5,6 +5,7 @@
 if [ -z "${OWN_NETWORK-}" ] && unshare -n ip rule add uidrange 1-1 dport 1 blackhole 2>/dev/null; then
   OWN_NETWORK=yes exec unshare -n bash "$0"
 fi
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 if [ -n "${OWN_NETWORK-}" ]; then
@@ -15,7 +16,7 @@ if [ -n "${OWN_NETWORK-}" ]; then
   }
 fi
 start_etcd || exit 1
-request_timeout_ms=120000
+request_timeout_ms=600000
 mount_host a && mount_host b read_leases || exit 1
 
 append_lines() {
@@ -40,12 +41,12 @@ survives() { # FAULT REMEDY NAME
   local leader before
   leader=$(etcd_leader) before=$(acknowledged)
   "$1" "$leader" || exit 1
-  within 60 has_acknowledged $(($(acknowledged) + 5))
+  within 120 has_acknowledged $(($(acknowledged) + 5))
   is $? 0 "writes go on when the leader $3"
   diag "the longest pause: $(longest_pause "$before") ms"
   is "$(echo "$3" >"$work/a/key" && cat "$work/b/key")" "$3" "and the other host sees them"
   "$2" "$leader"
-  within 60 is_at_leader
+  within 120 is_at_leader
   is $? 0 "the member is taken back"
 }
 
@@ -59,7 +60,7 @@ stop_member() { kill -TERM "$(server_pid "m$1")"; }
 
 append_lines &
 writer=$!
-within 60 has_acknowledged 2 && within 60 is_at_leader
+within 120 has_acknowledged 2 && within 120 is_at_leader
 is $? 0 "requests go to the leader"
 survives kill_member restart_member "is killed"
 survives stop_member restart_member "shuts down"
@@ -89,7 +90,7 @@ restore() {
     --initial-cluster "m1=$(peer_url 1),m2=$(peer_url 2),m3=$(peer_url 3)" &>/dev/null
 }
 gives_up() { # WHAT
-  within 60 host_shows a '.last_fault | contains("wiped or restored")'
+  within 120 host_shows a '.last_fault | contains("wiped or restored")'
   is $? 0 "status tells that etcd was $1"
   has "$("$QUORUMFS" status "$work/a")" "To mend: unmount, and mount again" "and what to do"
   passes "the cache is not served" not cat "$work/a/key"

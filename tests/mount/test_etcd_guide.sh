@@ -4,6 +4,7 @@
 if [ -z "${IN_NETWORK-}" ] && unshare --net true 2>/dev/null; then
   IN_NETWORK=yes exec unshare --net bash "$0"
 fi
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/documents.sh"
 guide=fs/doc/many-machines.md
 if [ -z "${IN_NETWORK-}" ] || ! ip link add name switch up type bridge ||
@@ -50,6 +51,7 @@ find_init() { pgrep -P "$1" >"$work/$2"; } # PARENT ADDRESS
 boot() {                                   # NUMBER
   local address=10.0.0.$1
   unshare --net --mount --propagation unchanged --uts --pid --fork --kill-child sleep infinity &
+  # shellcheck disable=SC2029 # The number and the address are meant to expand here.
   within 60 find_init $! "$address" &&
     ip link add name "port$1" up master switch type veth peer name eth0 netns $! &&
     ssh "$address" "set -e; hostname machine$1; mount -t proc proc /proc

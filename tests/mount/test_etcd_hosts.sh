@@ -1,12 +1,11 @@
 #!/bin/bash
 # Several mounts of one store in etcd are coherent: by default, with read leases, and after a pause.
+# TIMING_CHECKS=yes adds the cases of two_hosts.py that excuse a wrong result on a slow machine.
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 export QUORUMFS
-request_timeout_ms=60000
 chmod 755 "$work"
-others=
-[ "$(id -u)" -ne 0 ] || others=allow_other,
 
 cases() { # MODE
   local line last=
@@ -14,6 +13,7 @@ cases() { # MODE
     case $line in
     'ok - '*) ok "$1: ${line#ok - }" ;;
     'not ok - '*) not_ok "$1: ${line#not ok - }" ;;
+    'root - '*) skip "$1: ${line#root - }" "needs root" ;;
     finished) last=$line ;;
     *) diag "$line" ;;
     esac
@@ -22,34 +22,44 @@ cases() { # MODE
 }
 
 requests() { mnt=$work/$1 status_number requests; }
-# costs HOST MOST COMMAND...: does the command take at most so many requests to etcd? A mount sends
-# some by itself, and more on a busy machine: call it by `within`.
+# costs HOST MOST COMMAND...: succeeds if the command takes at most MOST requests to etcd. Reading the
+# counter can itself take one request.
 costs() {
   local before
+  cost=
   before=$(requests "$1") && "${@:3}" >/dev/null && cost=$(($(requests "$1") - before)) &&
     [ "$cost" -le "$2" ]
 }
-cheap() { # NAME HOST MOST COMMAND...
-  if within 60 costs "${@:2}"; then ok "$1"; else not_ok "$1" "${cost-no} requests"; fi
+# cheap NAME HOST MOST COMMAND...: runs the command once to fill the caches, and then measures it.
+cheap() {
+  if "${@:4}" && costs "${@:2}"; then ok "$1"; else not_ok "$1" "${cost:-no} requests"; fi
+}
+# A host asks for read leases in the background, when it reads a directory repeatedly.
+takes_read_leases() { # HOST
+  read_20 "$work/$1/1/2/3/f" && host_shows "$1" '.hosts[] | select(.this).read_leases >= 4'
 }
 open_20() { for _ in {1..20}; do : <"$1"; done; }
 read_20() { for _ in {1..20}; do read -r _ <"$1"; done; }
 write_20() { for _ in {1..20}; do echo x >"$1"; done; }
 
-start_etcd && mount_host a lease=60 && mount_host b "${others}lease=60" || exit 1
-cases default
+start_etcd single && mount_host a && mount_host b "$allow_other" || exit 1
 mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
 cheap "an open costs one request at any depth" b 25 open_20 "$work/b/1/2/3/f"
 cheap "echo > costs two" b 45 write_20 "$work/b/1/2/3/f"
+cases default
 unmount_host a
 unmount_host b
 
-mount_host a lease=60,read_leases && mount_host b "${others}lease=60,read_leases" || exit 1
-cases read_leases
+mount_host a read_leases && mount_host b "read_leases${allow_other:+,allow_other}" || exit 1
+within 120 takes_read_leases b
+is $? 0 "a host takes a read lease on each directory of a path that it reads often"
 cheap "a hot get under a read lease costs none" b 0 read_20 "$work/b/1/2/3/f"
+cases read_leases
 
-mount_host c stale_reads=500 || exit 1
+mount_host c stale_reads=3600000 || exit 1
 cheap "with stale_reads neither" c 0 read_20 "$work/c/1/2/3/f"
+unmount_host c
+mount_host c stale_reads=500 && read_20 "$work/c/1/2/3/f" || exit 1
 echo new >"$work/a/1/2/3/g" && mv "$work/a/1/2/3/g" "$work/a/1/2/3/f"
 sleep 0.6
 is "$(cat "$work/c/1/2/3/f")" new "a stale read is no older than allowed"
@@ -57,10 +67,11 @@ unmount_host c
 
 # ---- a host sleeps past its lease ----
 
-mount_host c lease=2,read_leases || exit 1
+mount_host c lease=5,read_leases || exit 1
 echo old >"$work/a/locked"
 echo old >"$work/a/moved"
-within 60 costs c 0 read_20 "$work/c/1/2/3/f"
+within 120 takes_read_leases c
+is $? 0 "the host that is about to be stopped holds read leases"
 # In a process of its own: each child that closes these files would wait for the stopped daemon.
 coproc HOLDER {
   exec 2>&1 5<>"$work/c/locked" 6>>"$work/c/moved"

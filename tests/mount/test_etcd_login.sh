@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Goal: a mount logs in by password, renews its token, and shows the password nowhere. A full etcd
 # can be mounted.
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 make_certificate tokens
 start_etcd users "--auth-token=jwt,priv-key=$certs/tokens.key,sign-method=ES256,ttl=4s" \
   --quota-backend-bytes=$((4 << 20)) || exit 1
+# A mount reports that it cannot write only after this time, which the test has to wait for.
 request_timeout_ms=30000
 anonymous=engine=etcd,endpoints=$etcd_endpoints,timeout=30000
 unset QUORUMFS_ETCD_PASSWORD
@@ -32,16 +34,16 @@ is_shared 4 "a new watch gets a valid token"
 etcd_ctl user revoke-role alice files >/dev/null
 mount_is_refused "$(etcd_options),timeout=30000" "no right" "a user without a role"
 blames_rights() { "$QUORUMFS" status "$work/b" | grep -q '^CANNOT WRITE: etcd refuses this host.*no right'; }
-within 60 blames_rights
+within 180 blames_rights
 is $? 0 "a mount that loses its right says so, and does not blame the network"
 etcd_ctl user grant-role alice files >/dev/null
-within 60 host_shows a .quorum && within 60 host_shows b .quorum
+within 120 host_shows a .quorum && within 120 host_shows b .quorum
 is_shared 5 "the mounts go on when the role is back"
 is "$({ shown_by_host a && shown_by_host b; } | grep -c secret-of)" 0 "the password is shown nowhere"
 unmount_host b
 
 for _ in {1..100}; do head -c 1M /dev/zero | etcd_ctl put ballast 2>&1 | grep -q "space exceeded" && break; done
-within 60 host_shows a .full
+within 120 host_shows a .full
 is $? 0 "the alarm of a full etcd is seen"
 mount_host b || exit 1
 is "$(cat "$work/b/key")" 5 "a full etcd is mounted and read"

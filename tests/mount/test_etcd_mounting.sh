@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Goal: each way to mount and unmount works with a store in etcd, which has no directory.
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd users || exit 1
 export XDG_DATA_HOME=$work/data
-options=$(etcd_options),timeout=30000
+options=$(etcd_options),timeout=$request_timeout_ms,lease=3600
 note_daemon() { pid=$(status_number pid) && echo "$pid" >>"$work/pids"; }
 
 fails_with 2 "endpoints=" "no endpoints" "$QUORUMFS" mount -c -o engine=etcd "$work/none"
@@ -44,7 +45,7 @@ note_daemon
 is "$(cat "$mnt/colour")" blue "the same store"
 "$QUORUMFS" umount "$mnt" >/dev/null
 
-if [ "$(id -u)" -eq 0 ]; then
+if needs_root "the helper of mount(8) takes a line of fstab"; then
   ln -s "$QUORUMFS" "$work/mount.fuse.quorumfs"
   passes "the helper of mount(8) takes a line of fstab" \
     "$work/mount.fuse.quorumfs" etcd "$mnt" -o "rw,$options,allow_other,_netdev,nofail"

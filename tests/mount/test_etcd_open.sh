@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Goal: a mount over TLS checks endpoints, certificates, rights and prefix before it writes. Only
 # such a mount loads the etcd engine and its libraries.
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd tls users || exit 1
-request_timeout_ms=30000
-good=$(etcd_options),timeout=30000
-at=engine=etcd,timeout=30000,endpoints
+good=$(etcd_options),timeout=$request_timeout_ms
+at=engine=etcd,timeout=$request_timeout_ms,endpoints
 ca=cacert=$certs/ca.crt
 identity() { echo "cert=$1.crt,key=$1.key"; }
 make_certificate bob
@@ -45,7 +45,7 @@ mount_is_refused "$good,prefix=/shown" "read and write" "a prefix that is only t
 is "$(etcd_ctl get --prefix '' --keys-only)" "" "none of these has written a key"
 etcd_ctl put /quorumfs-used/config x >/dev/null
 mount_is_refused "$good,prefix=/quorumfs-used" /quorumfs-used/config "a prefix with foreign keys"
-etcd_ctl put /quorumfs-new/format "quorumfs 2 $(cat /proc/sys/kernel/random/uuid)" >/dev/null
+etcd_ctl put /quorumfs-new/format "quorumfs 2 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28" >/dev/null
 mount_is_refused "$good,prefix=/quorumfs-new" "another format" "a store of a later format"
 
 etcd_endpoints=https://$etcd_host:1+$etcd_endpoints mount_host a prefix=/own || exit 1

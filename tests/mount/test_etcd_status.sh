@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Goal: status, metrics, top and last-error tell how a store in etcd is, and their remedies work.
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd --quota-backend-bytes=$((32 << 20)) || exit 1
@@ -16,7 +17,7 @@ says() { # EXIT-STATUS WORDS MOUNT
 }
 comes_to() { # EXIT-STATUS WORDS [MOUNT]
   local name="status exits with $1: $2"
-  if within 60 says "$1" "$2" "${3:-$a}"; then ok "$name"; else not_ok "$name" "$(cat "$work/status")"; fi
+  if within 120 says "$1" "$2" "${3:-$a}"; then ok "$name"; else not_ok "$name" "$(cat "$work/status")"; fi
 }
 names_leader() {
   [ "$(json '.members[] | select(.state == "leader").endpoint')" = "$(member_url "$(etcd_leader)")" ]
@@ -31,15 +32,16 @@ is $? 0 "and the leader"
 is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(. > 0)')" true \
   "it has lease, latency and size"
 is "$(json .quota_bytes) $(metric etcd_quota_bytes)" "33554432 33554432" "and the quota"
-is "$(grep -ci 'node\|replica\|S3RVER' "$work/status")" 0 "and neither nodes nor secrets"
+is "$(grep -ciF -e node -e replica -e "$s3_secret" "$work/status")" 0 "and neither nodes nor secrets"
 top_shows_all() { # a member that is late counts as failed for a moment
   "$QUORUMFS" top -n 1 -d 0.1 "$a" >"$work/top"
   [ "$(grep -cE "^(leader|follower) .*$etcd_host|$HOSTNAME:|% of its quota" "$work/top")" = 6 ]
 }
 within 60 top_shows_all
 is $? 0 "top shows members, hosts and the quota"
-for name in $(sed '1,/name: quorumfs-etcd/d' "$top/fs/monitoring/alerts.yml" |
-  grep -oE 'quorumfs_\w+' | sort -u); do
+mapfile -t names < <(sed '1,/name: quorumfs-etcd/d' "$top/fs/monitoring/alerts.yml" |
+  grep -oE 'quorumfs_\w+' | sort -u)
+for name in "${names[@]}"; do
   passes "the alerts find $name" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"
 done
 
@@ -62,15 +64,18 @@ is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" "a delete i
 is "$("$QUORUMFS" gc "$a")" "1 deletes forgotten" "until gc"
 is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "has forgotten it"
 
-head -c 1000000 /dev/urandom >"$work/long"
-mount_host hasty timeout=2000,compact=0 || exit 1
+random_bytes 1000000 >"$work/long"
+mount_host hasty timeout=10000,compact=0 || exit 1
 kill_s3
 fails_with 1 "object store" "a long value needs the object store" \
   "$QUORUMFS" put "$work/hasty/long" - <"$work/long"
 fails_with 1 "Input/output error" "write(2) fails with EIO then" \
   dd if="$work/long" of="$work/hasty/long" bs=1M status=none
 comes_to 2 "the object store fails" "$work/hasty"
-start_s3
+plain=$(etcd_options),timeout=10000
+start_s3 tls || exit 1
+mount_is_refused "$plain" s3+https "http:// to an object store with TLS"
+kill_s3 && start_s3 || exit 1
 passes "which returns" within 60 cp "$work/long" "$work/hasty/long"
 comes_to 0 HEALTHY "$work/hasty"
 
@@ -91,9 +96,10 @@ unmount_host tidy
 etcd_ctl del --prefix /tidy/ >/dev/null
 
 fails_with 1 "long: File too large (a file stores 8 MiB at most, unless" "put of too much says why" \
-  "$QUORUMFS" put "$small/long" - < <(head -c 20M /dev/urandom)
+  "$QUORUMFS" put "$small/long" - < <(random_bytes 20M)
+random_bytes 9M >"$work/9"
 fails_with 1 "File too large" "write(2) fails with EFBIG" \
-  dd if=/dev/urandom of="$small/written" bs=1M count=9 status=none
+  dd if="$work/9" of="$small/written" bs=1M status=none
 passes "and last-error names the option" grep -q "'written'.*chunks=" "$small/.quorumfs/last-error"
 mount_host large prefix=/small,compact=0 && cp "$work/long" "$work/large/late" || exit 1
 fails_with 1 "Input/output error" "another host has added an object store" cp "$small/late" /dev/null

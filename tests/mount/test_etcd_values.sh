@@ -1,18 +1,19 @@
 #!/usr/bin/env bash
 # Goal: long values over etcd have the right bytes on every host, and leave no garbage.
 # KILLED_MIB=1024 is the size of the value whose writer is killed halfway.
+# shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 
 start_etcd || exit 1
-options=garbage_delay=3,timeout=30000
+options=garbage_delay=3
 a=$work/a b=$work/b MIB=$((1 << 20))
 count_keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1/" | grep -c .; }
 eventually() { within 120 "${@:2}"; is $? 0 "$1"; } # NAME COMMAND...
 has_objects() { [ "$(count_objects)" -eq "$1" ]; }
 has_more_objects() { [ "$(count_objects)" -gt "$1" ]; }
 has_no_keys() { [ "$(count_keys "$1")" -eq 0 ]; }
-head -c 8M /dev/urandom >"$work/8"
+random_bytes 8M >"$work/8"
 
 # ---- without an object store ----
 mount_host a $options || exit 1
@@ -31,7 +32,7 @@ empty=$(count_objects)
 cat >"$work/borders.py" <<'END'
 import ctypes, os, random, sys
 REGION, NEAR = 16 << 20, 300000
-draw = random.Random(19)
+draw = random.Random(int(os.environ["SEED"]))
 punch = ctypes.CDLL(None).fallocate
 model, *hosts = (os.open(path, os.O_RDWR | os.O_CREAT) for path in sys.argv[1:])
 borders = [REGION, 2 * REGION, 200 * REGION]
@@ -58,7 +59,7 @@ END
 passes "writes, holes and cuts across regions read the same on the other host" \
   python3 "$work/borders.py" "$work/model" "$a/borders" "$b/borders"
 rm "$a/borders" "$work/model"
-passes "the pieces of removed values leave the bucket" within 120 has_objects "$empty"
+eventually "the pieces of removed values leave the bucket" has_objects "$empty"
 eventually "and etcd" has_no_keys data/p
 
 # ---- a writer dies ----
@@ -68,15 +69,16 @@ mkfifo "$work/input"
 "$QUORUMFS" put "$a/big" - <"$work/input" 2>/dev/null &
 exec 5>"$work/input"
 for ((i = 0; i < half; i += 8)); do cat "$work/8"; done >&5
-passes "half of a long put is in the bucket" within 120 has_more_objects $((empty + half / 2))
+eventually "half of a long put is in the bucket" has_more_objects $((empty + half / 2))
 is "$(cat "$b/big")" old "another host reads the old value meanwhile"
 kill_host a
+expire_host a || exit 1
 killed_ms=$(now_ms)
 exec 5>&-
 wait $!
 is $? 1 "the put fails with its host"
 is "$(cat "$b/big")" old "the old value stays"
-passes "the other host collects the pieces" within 120 has_objects "$empty"
+eventually "the other host collects the pieces" has_objects "$empty"
 diag "$half MiB were gone $(($(now_ms) - killed_ms)) ms after the kill"
 eventually "and their map" has_no_keys data/r
 fusermount3 -uz "$a"
@@ -93,15 +95,15 @@ cat <&5 >>"$work/read"
 exec 5<&-
 passes "and reads it to its end after a collection" cmp "$work/8" "$work/read"
 is "$(cat "$b/big")" new "the next reader gets the new value"
-passes "then the pieces go" within 120 has_objects "$empty"
+eventually "then the pieces go" has_objects "$empty"
 
 # ---- damage ----
 head -c 200000 "$work/8" | "$QUORUMFS" put "$a/rots" - >/dev/null
-piece=$(find "$work/s3" -name '*._S3rver_object' -size +100k)
+piece=$(find_objects -size +100k)
 printf rottenrotten | dd of="$piece" bs=1 seek=70000 conv=notrunc status=none
 fails_with 1 "Input/output error" "a rotten piece is an error" cp "$b/rots" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is damaged" "last-error says so"
-rm "${piece%_object}"_*
+remove_object "$piece"
 fails_with 1 "Input/output error" "so is a missing one" cp "$b/rots" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error says that, too"
 has "$("$QUORUMFS" status "$b")" "DEGRADED: pieces of long values were missing" "and so does status"

@@ -1,6 +1,8 @@
 """two_hosts.py A B [CASE]...: what one mount of a shared store shows of changes through another.
 
 Prints "ok - TEXT" or "not ok - TEXT" for each case. A case gets a new directory, as A and as B see it.
+A case that only root can run prints "root - TEXT" for other users. Random choices derive from $SEED.
+TIMING_CHECKS=yes adds the cases that excuse a wrong result on a slow machine, for the soak tier.
 """
 import concurrent.futures
 import contextlib
@@ -23,6 +25,18 @@ import traceback
 CASES = []
 case = CASES.append
 NOBODY = 65534
+SEED = os.environ["SEED"]
+random_bytes = random.Random(SEED).randbytes
+
+
+def root_case(check):
+    check.needs_root = True
+    case(check)
+
+
+def timing_case(check):
+    if os.environ.get("TIMING_CHECKS") == "yes":
+        case(check)
 
 
 def same(got, expected):
@@ -34,6 +48,18 @@ def outcome(call, *args):
         return call(*args)
     except OSError as error:
         return errno.errorcode[error.errno]
+
+
+def wait_until(condition):
+    """Waits for an effect that the documentation promises only "a moment later"."""
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, "the condition did not come true"
+        time.sleep(0.01)
+
+
+def has_read_leases(directory):
+    return "never stale: read leases" in (directory.parent / ".quorumfs/status").read_text()
 
 
 def warm(call, *args):
@@ -109,14 +135,30 @@ def names(a, b):
 
 @case
 def moved_back(a, b):
-    """a directory that the other host has moved can be renamed"""
+    """a directory that the other host has moved can be renamed after a stat of its new name"""
     for name in "todo", "todo/job", "done":
         (a / name).mkdir()
     (b / "todo/job").rename(b / "done/job")
-    deadline = time.monotonic() + 30  # the kernel is told in the background
-    while (result := outcome(os.rename, a / "done/job", a / "todo/job")) == "ESTALE" and time.monotonic() < deadline:
-        time.sleep(0.01)
-    same(result, None)
+    (a / "done/job").stat()
+    (a / "done/job").rename(a / "todo/job")
+    same((os.listdir(b / "todo"), os.listdir(b / "done")), (["job"], []))
+
+
+@timing_case
+def moved_back_without_stat(a, b):
+    """a directory that the other host has moved can be renamed a moment later without a stat"""
+    results = []
+
+    def is_not_stale():
+        results.append(outcome(os.rename, a / "done/job", a / "todo/job"))
+        return results[-1] != "ESTALE"
+    for name in "todo", "todo/job", "done":
+        (a / name).mkdir()
+    for _ in range(20):
+        (b / "todo/job").rename(b / "done/job")
+        wait_until(is_not_stale)  # The daemon notifies the kernel in the background.
+        same(results[-1], None)
+    print(f"excused: {results.count('ESTALE')} of {len(results)} renames of a moved directory failed with ESTALE")
 
 
 @case
@@ -139,15 +181,11 @@ def written_then_removed(a, b):
 @case
 def attributes(a, b):
     """permissions, times and extended attributes"""
-    def may_read():
-        return subprocess.run(["cat", b / "f"], user=NOBODY, capture_output=True).returncode == 0
     (a / "f").write_bytes(b"v")
-    for path, mode, allowed in ((a / "f", 0o600, False), (a / "f", 0o644, True), (a, 0o700, False)):
+    for path, mode in ((a / "f", 0o600), (a / "f", 0o644), (a, 0o700)):
         warm((b / "f").read_bytes)
         path.chmod(mode)
         same((b / path.relative_to(a)).stat().st_mode & 0o777, mode)
-        if os.getuid() == 0:
-            same(may_read(), allowed)
     for i in (1, 2):
         warm(os.getxattr, b / "f", "user.x")
         os.setxattr(a / "f", "user.x", b"%d" % i)
@@ -156,11 +194,19 @@ def attributes(a, b):
         same((b / "f").stat().st_mtime, i)
 
 
-@case
+@root_case
+def permissions(a, b):
+    """another user's access follows the permissions that the other host has just set"""
+    (a / "f").write_bytes(b"v")
+    for path, mode, allowed in ((a / "f", 0o600, False), (a / "f", 0o644, True), (a, 0o700, False)):
+        warm((b / "f").read_bytes)
+        path.chmod(mode)
+        same(subprocess.run(["cat", b / "f"], user=NOBODY, capture_output=True).returncode == 0, allowed)
+
+
+@root_case
 def capabilities(a, b):
     """a user's write takes away the capabilities that the other host has just given to a program"""
-    if os.getuid() != 0:
-        return
     setfsuid = ctypes.CDLL(None).setfsuid
     with raw(b / "f", "w+b") as file:
         for _ in range(30):
@@ -174,11 +220,9 @@ def capabilities(a, b):
             same(os.listxattr(a / "f"), [])
 
 
-@case
+@root_case
 def truncation_of_setuid(a, b):
     """a user's ftruncate takes away the set-uid bit that the other host has just set"""
-    if os.getuid() != 0:
-        return
     with raw(b / "f", "w+b") as file:
         for size in range(1, 20):
             os.chmod(a / "f", 0o4777)
@@ -201,10 +245,7 @@ def access_list_of_open_file(a, b):
             value = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *e) for e in entries)
             warm(os.getxattr, file.fileno(), name)
             os.setxattr(a / "f", name, value)
-            deadline = time.monotonic() + 30
-            while outcome(os.getxattr, file.fileno(), name) != value:
-                assert time.monotonic() < deadline
-                time.sleep(0.01)
+            wait_until(lambda: outcome(os.getxattr, file.fileno(), name) == value)
 
 
 @case
@@ -237,11 +278,11 @@ def sent_files(a, b):
             for change, data in ((append, b"one"), (append, b"two"), (pathlib.Path.write_bytes, b"threefour"),
                                  (pathlib.Path.write_bytes, b"five")):
                 change(a / "f", data)
-                expected, deadline = (a / "f").read_bytes(), time.monotonic() + 60
+                expected = (a / "f").read_bytes()
                 if asks:
                     os.fstat(file.fileno())
-                while not asks and sent(file) != expected and time.monotonic() < deadline:
-                    time.sleep(0.01)
+                else:
+                    wait_until(lambda: sent(file) == expected)
                 same(sent(file), expected)
 
 
@@ -263,7 +304,7 @@ def cached_readers(a, b):
 @case
 def put_over_readers(a, b):
     """after a put readers and mappings keep the old value wherever they read, and appends go to the new one"""
-    for old, new in ((b"old" * 3000, b"n"), (os.urandom(300000), os.urandom(400000))):
+    for old, new in ((b"old" * 3000, b"n"), (random_bytes(300000), random_bytes(400000))):
         put(a / "f", old)
         warm((b / "f").read_bytes)
         with raw(b / "f") as reader, raw(b / "f", "r+b") as both, raw(b / "f", "ab") as log, \
@@ -339,7 +380,7 @@ def moved_files(a, b):
 @case
 def removed_files(a, b):
     """an open file that is removed stays readable and writable, as one file for both hosts"""
-    for value in (b"short", os.urandom(200000)):
+    for value in (b"short", random_bytes(200000)):
         (a / "f").write_bytes(value)
         with raw(b / "f", "r+b") as file:
             (a / "f").unlink()
@@ -357,14 +398,14 @@ def removed_files(a, b):
 @case
 def slow_reader(a, b):
     """a reader finishes the version that it began"""
-    old = os.urandom(200000)
+    old = random_bytes(200000)
     with contextlib.ExitStack() as stack:
         readers = []
         for i, replace in enumerate(REPLACERS):
             (a / str(i)).write_bytes(old)
             readers.append(stack.enter_context(raw(b / str(i))))
             same(readers[-1].read(10), old[:10])
-            replace(a / str(i), os.urandom(300000))
+            replace(a / str(i), random_bytes(300000))
         time.sleep(1.1)  # longer than a pause beside a `>` of the same host may be
         for reader in readers:
             same(reader.read(), old[10:])
@@ -383,21 +424,44 @@ def events(a, b):
 # ---- at the same time ----
 
 
-@case
-def whole_values(a, b):
-    """beside `echo >` and renames a reader gets whole values, and no error"""
+def read_during(a, b, commands):
+    """Reads the file f through B while a shell repeats the commands in A.
+
+    Returns the number of reads, and each wrong result with the seconds that its read took.
+    """
     (a / "f").write_bytes(b"0\n")
-    caches = "never stale: read leases" in (b.parent / ".quorumfs/status").read_text()
-    script = "for i in {1..30}; do echo 0 >$0/f; echo 111 >$0/f; echo 22 >$0/g; mv $0/g $0/f; done"
-    with subprocess.Popen(["bash", "-ec", script, a]) as writer:
-        seen = set()
+    reads, wrong = 0, []
+    with subprocess.Popen(["bash", "-ec", f"for i in {{1..30}}; do {commands}; done", a]) as writer:
         while writer.poll() is None:
             began = time.monotonic()
             got = outcome((b / "f").read_bytes)
-            # A `>` waits only 0.5 s for a reader of the kernel's cache (many-machines.md).
-            if not (caches and isinstance(got, bytes) and time.monotonic() - began >= 0.5):
-                seen.add(got)
-    same((writer.returncode, seen - {b"0\n", b"111\n", b"22\n"}), (0, set()))
+            reads += 1
+            if got not in (b"0\n", b"111\n", b"22\n"):
+                wrong.append((got, time.monotonic() - began))
+    same(writer.returncode, 0)
+    return reads, wrong
+
+
+OVERWRITES_AND_RENAMES = "echo 0 >$0/f; echo 111 >$0/f; echo 22 >$0/g; mv $0/g $0/f"
+RENAMES = "echo 111 >$0/g; mv $0/g $0/f; echo 22 >$0/g; mv $0/g $0/f"
+
+
+@case
+def whole_values(a, b):
+    """a reader gets whole values during renames, and without read leases also during `echo >`"""
+    _, wrong = read_during(a, b, RENAMES if has_read_leases(b) else OVERWRITES_AND_RENAMES)
+    same(wrong, [])
+
+
+@timing_case
+def whole_cached_values(a, b):
+    """a reader that takes less than 0.5 s gets whole values during `echo >`, also from the cache"""
+    reads, wrong = read_during(a, b, OVERWRITES_AND_RENAMES)
+    # A `>` waits only 0.5 s for a reader of the kernel's cache (many-machines.md).
+    slow = [(got, seconds) for got, seconds in wrong
+            if has_read_leases(b) and isinstance(got, bytes) and seconds >= 0.5]
+    print(f"excused: {len(slow)} of {reads} reads were slow and mixed two values")
+    same(wrong, slow)
 
 
 @case
@@ -461,19 +525,20 @@ def scramble(a, b):
                lambda p, _: append(p, b"a"), lambda p, _: os.truncate(p, 2),
                lambda p, _: os.setxattr(p, "user.x", b"v"), lambda p, _: os.listdir(p.parent)]
 
-    def work(top):
+    def work(top, worker):
+        draw = random.Random(f"{SEED} {worker}")
         for _ in range(int(os.environ.get("SCRAMBLE_STEPS", 60))):
             with contextlib.suppress(FileNotFoundError, FileExistsError):
-                if random.random() < 0.1:
-                    os.rename(*(top / name for name in random.sample("de", 2)))
-                paths = random.sample(["x", "y", "d/x", "e/x"], 2)
-                random.choice(changes)(*(top / path for path in paths))
+                if draw.random() < 0.1:
+                    os.rename(*(top / name for name in draw.sample("de", 2)))
+                paths = draw.sample(["x", "y", "d/x", "e/x"], 2)
+                draw.choice(changes)(*(top / path for path in paths))
 
     def state(top):
         return {path.relative_to(top): (path.read_bytes(), path.stat().st_ino, path.stat().st_nlink)
                 for path in top.rglob("[xy]")}
     (a / "d").mkdir()
-    together(*[(work, a), (work, b)] * 2)
+    together((work, a, 0), (work, b, 1), (work, a, 2), (work, b, 3))
     same(state(a), state(b))
 
 # ---- locks ----
@@ -532,7 +597,8 @@ def databases(a, b):
         with contextlib.closing(sqlite3.connect(top / "db", 120, isolation_level=None)) as db:
             return [db.execute(statement).fetchall() for statement in statements]
     run(a, "create table t (n, filling)")
-    steps = ["begin immediate", "insert into t select count(*), randomblob(9000) from t", "commit"]
+    filling = random_bytes(9000).hex()
+    steps = ["begin immediate", f"insert into t select count(*), x'{filling}' from t", "commit"]
     together((run, a, *steps * 5), (run, b, *steps * 5))
     same(run(b, "pragma integrity_check", "select count(distinct n) from t"), [[("ok",)], [(10,)]])
 
@@ -540,6 +606,9 @@ def databases(a, b):
 def main():
     for check in CASES:
         if sys.argv[3:] and check.__name__ not in sys.argv[3:]:
+            continue
+        if hasattr(check, "needs_root") and os.getuid() != 0:
+            print("root -", check.__doc__, flush=True)
             continue
         a, b = (pathlib.Path(top, f"{check.__name__}-{os.getpid()}") for top in sys.argv[1:3])
         try:
