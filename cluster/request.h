@@ -168,6 +168,9 @@ enum {
    * directory of this name gets. So something can be deleted in a directory that is not there, and
    * stays so for who comes with an older timestamp. */
   QFS_REMOVE_PLACE = 1 << 6,
+  /* The requester has reserved the key's directory with QFS_REMOVE_PLACE, which checked that it may
+   * create that directory. As long as the directory does not exist, `may` is not asked again. */
+  QFS_REMOVE_IN_RESERVED = 1 << 7,
 };
 enum {
   QFS_LOCK_TEST = 1 << 0, /* nothing is set */

@@ -66,14 +66,27 @@ static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   qfs_txn_answer(txn, left != NULL ? left : tombstone, name->file);
 }
 
-/* QFS_REMOVE_PLACE. */
-static void reserve_directory(QfsTxn *txn, const QfsRecord *entry) {
+/* A reserved directory has no permissions until it is created; from then on they apply. */
+static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
+  if ((txn->request->flags & QFS_REMOVE_IN_RESERVED) && !qfs_record_exists(name->entry)) {
+    const QfsRecord *directory;
+    if (!txn->ops->directory(txn, qfs_key_dir(name->key), QFS_HOLD_NOTHING, &directory))
+      return FALSE;
+    if (directory == NULL)
+      return TRUE;
+  }
+  return qfs_require_permission(txn, name);
+}
+
+/* QFS_REMOVE_PLACE. It needs the same permission as a delete of the absent name. */
+static void reserve_directory(QfsTxn *txn, const QfsName *name) {
+  const QfsRecord *entry = name->entry;
   guint64 number = entry != NULL ? entry->number : 0;
   if (qfs_record_exists(entry) || (number != 0 && BROKEN(place_not_renewed))) {
     qfs_txn_answer(txn, entry, NULL);
     return;
   }
-  if (number == 0 && !qfs_choose_number(txn, &number))
+  if (!require_permission_to_remove(txn, name) || (number == 0 && !qfs_choose_number(txn, &number)))
     return;
   /* It deletes nothing new, and is collected no sooner than what is deleted below it now. */
   QfsRecord *tombstone = tombstone_over(txn, entry, entry != NULL ? entry->timestamp : 1);
@@ -90,11 +103,11 @@ void qfs_rule_remove(QfsTxn *txn) {
   if (!qfs_name_read(txn, &name))
     return;
   if (flags & QFS_REMOVE_PLACE) {
-    reserve_directory(txn, name.entry);
+    reserve_directory(txn, &name);
     return;
   }
   const QfsRecord *stored = qfs_name_dangles(&name) ? name.entry : name.file;
-  if (!qfs_require_permission(txn, &name) || !require_removable(txn, name.entry) ||
+  if (!require_permission_to_remove(txn, &name) || !require_removable(txn, name.entry) ||
       ((flags & QFS_REMOVE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, stored)))
     return;
   txn->is_durable = (flags & QFS_REMOVE_DURABLE) != 0;

@@ -354,8 +354,8 @@ void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done,
   if (error != 0 || rpc->path == NULL)
     leave(rpc, error);
   else if (rpc->key == NULL && rpc->lost == QFS_OK)
-    qfs_paths_find(rpc->control->engine, rpc->path, rpc->is_delete && !needs_key(rpc), path_found,
-                   rpc);
+    qfs_paths_find(rpc->control->engine, rpc->path,
+                   rpc->is_delete && !needs_key(rpc) ? &rpc->caller : NULL, path_found, rpc);
   else
     take_bytes(rpc);
 }
@@ -448,7 +448,8 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
   request->may = rpc->caller.uid != 0 ? may : NULL;
   if (rpc->is_delete) {
     request->flags = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
-                     (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0);
+                     (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0) |
+                     (qfs_paths_is_reserved(rpc->dir) ? QFS_REMOVE_IN_RESERVED : 0);
   } else {
     request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE |
                      (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |

@@ -58,7 +58,8 @@ typedef struct {
   QfsEngine *engine;
   char *path;
   const char *rest; /* of `path`: what is not looked at yet */
-  gboolean may_lack;
+  const QfsCaller *reserver;
+  gboolean in_reserved; /* the walk is in a directory that is only reserved */
   gint64 since_us;
   QfsPathsFound found;
   gpointer user_data;
@@ -72,6 +73,12 @@ static void end(Walk *walk, QfsStatus status, const char *key, const QfsRecord *
   g_free(walk);
 }
 
+static QfsStatus may_reserve(const GPtrArray *above, const QfsRecord *file,
+                             const QfsRequest *request) {
+  const Walk *walk = request->user_data;
+  return qfs_permits_delete(above, file, walk->reserver);
+}
+
 static void looked_up(QfsRequest *request, gpointer user_data) {
   Walk *walk = user_data;
   const gboolean is_root =
@@ -82,9 +89,10 @@ static void looked_up(QfsRequest *request, gpointer user_data) {
       (request->record->kind == QFS_KIND_DIRECTORY || request->record->kind == QFS_KIND_TOMBSTONE);
   if (is_root) { /* it is there before it has a record */
     enter(walk, QFS_ROOT_NUMBER, request->status == QFS_OK ? request->record : NULL);
-  } else if (is_absent && walk->may_lack) {
+  } else if (is_absent && walk->reserver != NULL) {
     QfsRequest *place = qfs_request_new(QFS_REQUEST_REMOVE, request->key, looked_up, walk);
-    place->flags = QFS_REMOVE_PLACE;
+    place->flags = QFS_REMOVE_PLACE | (walk->in_reserved ? QFS_REMOVE_IN_RESERVED : 0);
+    place->may = walk->reserver->uid != 0 ? may_reserve : NULL;
     qfs_engine_submit(walk->engine, place);
   } else if (is_place) {
     enter(walk, request->record->number, request->record);
@@ -104,17 +112,22 @@ static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
     return;
   }
   walk->rest = slash + 1;
+  walk->in_reserved = qfs_paths_is_reserved(dir);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, looked_up, walk);
   request->since_us = walk->since_us;
   qfs_engine_submit(walk->engine, request);
 }
 
-void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found,
-                    gpointer user_data) {
+gboolean qfs_paths_is_reserved(const QfsRecord *dir) {
+  return dir != NULL && dir->kind == QFS_KIND_TOMBSTONE;
+}
+
+void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
+                    QfsPathsFound found, gpointer user_data) {
   Walk *walk = g_new(Walk, 1);
   *walk = (Walk){.engine = engine,
                  .path = g_strdup(path),
-                 .may_lack = may_lack,
+                 .reserver = reserver,
                  .since_us = qfs_boottime_us(),
                  .found = found,
                  .user_data = user_data};

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "fs/kernel/call.h"
+#include "fs/kernel/permits.h"
 
 G_BEGIN_DECLS
 
@@ -29,9 +30,13 @@ QfsRecord *qfs_paths_record(guint64 number, gpointer fs);
  * others: it can't be told. */
 typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord *dir,
                               gpointer user_data);
-/* The key of `path`, which need not exist; what is above it must, unless it `may_lack` directories:
- * those get numbers (QFS_REMOVE_PLACE). `path` has no "//", "." or "..". Any thread, no locks. */
-void qfs_paths_find(QfsEngine *engine, const char *path, gboolean may_lack, QfsPathsFound found,
-                    gpointer user_data);
+/* Finds the key of `path`, which need not exist. `path` has no "//", "." or "..". If `reserver` is
+ * NULL, the directories above the key must exist. Otherwise the missing ones are reserved
+ * (QFS_REMOVE_PLACE), provided that `reserver` may create them (QFS_DENIED if not); `reserver` must
+ * stay valid until `found` is called. Any thread may call this, without holding a lock. */
+void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
+                    QfsPathsFound found, gpointer user_data);
+/* Returns TRUE if `dir`, as passed to a QfsPathsFound, is only reserved and does not exist. */
+gboolean qfs_paths_is_reserved(const QfsRecord *dir);
 
 G_END_DECLS
