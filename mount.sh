@@ -5,6 +5,10 @@ set -eu -o pipefail
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
 build=${QUORUMFS_BUILD_DIR:-$top/build}
 program=$build/quorumfs
+# shellcheck source=tests/lib/fuse.sh
+. "$top/tests/lib/fuse.sh"
+# shellcheck source=tests/lib/packages.sh
+. "$top/tests/lib/packages.sh"
 
 usage() {
   cat <<'END'
@@ -34,16 +38,6 @@ END
 fail() {
   printf 'mount.sh: %s\n' "$1" >&2
   exit 2
-}
-
-install_missing() {
-  # shellcheck source=tests/lib/packages.sh
-  . "$top/tests/lib/packages.sh"
-  local -a missing
-  mapfile -t missing < <(packages_missing_for_build)
-  if [ "${#missing[@]}" -gt 0 ]; then
-    packages_install "${missing[@]}"
-  fi
 }
 
 # Runs a command that speaks only when it fails. On a terminal it is seen how far ninja is.
@@ -132,9 +126,7 @@ if [ "$mode" = unmount ]; then
   [ "${#options[@]}" -eq 0 ] || fail "-u takes no options; see mount.sh --help"
   unmount "$mountpoint"
 fi
-# shellcheck source=tests/lib/fuse.sh
-. "$top/tests/lib/fuse.sh"
 problem=$(check_fuse) || fail "$problem"
-install_missing
+packages_require build || exit 2
 build_program
 QUORUMFS_UNMOUNT="$0 -u" exec "$program" mount --create --remove --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"

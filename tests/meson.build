@@ -13,3 +13,24 @@ subdir('unit')
 subdir('fuzz')
 subdir('sim')
 subdir('mount')
+
+# Tests that make builds or whole systems of their own. They take longest, so they start first.
+script_tests = {
+  'lint': ['full', 'lint.sh', []],
+  'sanitize-address': ['full', 'sanitize.sh', ['address']],
+  'sanitize-thread': ['system', 'sanitize.sh', ['thread']],
+  'debian12-root': ['system', 'fresh_debian.sh', ['bookworm', 'root']],
+  'debian12-user': ['system', 'fresh_debian.sh', ['bookworm', 'user']],
+  # The further tests are those that depend most on the versions of the system's libraries and tools.
+  'debian13-root': ['system', 'fresh_debian.sh', ['trixie', 'root',
+    'mount-semantics', 'mount-options', 'mount-acl', 'mount-attributes', 'mount-xattrs',
+    'mount-hidden', 'mount-events']],
+  'debian13-user': ['system', 'fresh_debian.sh', ['trixie', 'user']],
+}
+foreach name : ['acl', 'conf', 'replica', 'requests']
+  script_tests += {'soak-fuzz-' + name: ['soak', 'sanitize.sh', ['fuzz', name, '-max_total_time=45']]}
+endforeach
+foreach name, entry : script_tests
+  test(name, bash, args: [files(entry[1]), entry[2]], suite: entry[0], protocol: 'tap', priority: 100,
+    env: {'QUORUMFS_BUILD_DIR': meson.project_build_root()}, timeout: 4 * hang_seconds)
+endforeach

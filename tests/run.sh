@@ -1,158 +1,239 @@
 #!/usr/bin/env bash
-# run.sh - installs what is missing, builds, runs every test; the last line is "N passed, M failed".
+# run.sh - installs what is missing, builds, and runs one tier of tests. See tests/README.md.
 set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
-build=${QUORUMFS_BUILD_DIR:-$top/build}
-suites=()
+build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
+# shellcheck source=tests/lib/fuse.sh
+. "$top/tests/lib/fuse.sh"
+# shellcheck source=tests/lib/meson_tests.sh
+. "$top/tests/lib/meson_tests.sh"
+# shellcheck source=tests/lib/packages.sh
+. "$top/tests/lib/packages.sh"
 
 usage() {
   cat <<'END'
-Usage: tests/run.sh [--suite NAME]... [--help]
+Usage: tests/run.sh [TIER] [OPTION]... [NAME]...
 
-Installs missing packages (as root or by sudo; else it says which), builds in build/ (or in
-$QUORUMFS_BUILD_DIR, with the arguments in $QUORUMFS_MESON_ARGS) and runs the suites unit, sim, sanitize
-(unit, some of sim, and fuzzers in a build of their own: sanitize.sh), mount, etcd (the mount tests over
-three etcd members) and debian13 (mount.sh, unit and
-quick in a fresh Debian 13; for root), or those named; quick is a dozen tests of mount. Shows the output of failing tests and ends with one line "N passed, M failed", in
-which every test point counts, a crash or a timeout is a failure, and so is a suite without tests.
+Installs missing packages (as root or with sudo; otherwise it prints the command), builds
+quorumfs and runs the tests. The last line is "N passed, M failed, K skipped".
 
-Exit status: 0 everything passed, 1 not, 2 wrong usage or packages are missing.
+Tiers:
+  (none)             unit tests, the simulator and real mounts that cover the main job.
+                     Needs no root. Takes less than 5 minutes, including the build.
+  --full             also all other mount tests, mutations, a core set over etcd and S3,
+                     sanitizers and linters. Takes less than 15 minutes more.
+  --system           tests that change the machine, and everything over etcd. Needs root.
+                     It first lists what it will do.
+  --soak [DURATION]  random tests with fresh seeds, fuzzers and long stress runs. No test
+                     starts after DURATION, such as 90s, 20m (the default) or 8h.
+
+Options:
+  NAME               run only the tests of the tier that match; * is a wildcard
+  --list             print the names of the tests instead of running them
+  --seed N           use this seed instead of 1; with --soak, run each test once with it
+  --strict           count a skip as a failure unless it is unavoidable
+  --help             print this text
+
+The build directory is build/, or $QUORUMFS_BUILD_DIR. $QUORUMFS_MESON_ARGS holds further
+arguments for `meson setup`.
+
+Exit status: 0 no test failed, 1 a test or the build failed, 2 the tests could not start.
 END
 }
 
-finish() {
-  [ ! -s "$brief" ] || { echo "once more, why they failed:"; cat "$brief"; }
-  printf '%d passed, %d failed\n' "$1" "$2"
-  if [ "$2" -eq 0 ]; then exit 0; else exit 1; fi
+refuse() {
+  echo "run.sh: $1" >&2
+  exit 2
 }
 
-while [ $# -gt 0 ]; do
-  case $1 in
-  -h | --help)
-    usage
-    exit 0
-    ;;
-  --suite)
-    case ${2-} in
-    unit | sim | sanitize | mount | etcd | quick | debian13) suites+=("$2") ;;
-    *)
-      echo "run.sh: --suite needs unit, sim, sanitize, mount, etcd, quick or debian13" >&2
-      exit 2
+parse_arguments() {
+  tier=default seed='' soak_seconds=1200 only_list=no patterns=() report_options=()
+  while [ $# -gt 0 ]; do
+    case $1 in
+    -h | --help) usage && exit 0 ;;
+    --full | --system | --soak)
+      [ "$tier" = default ] || refuse "choose one tier, not --$tier and $1"
+      tier=${1#--}
+      if [[ $tier == soak && ${2-} == [0-9]* ]]; then
+        parse_duration "$2"
+        shift
+      fi
       ;;
+    --seed)
+      [[ ${2-} =~ ^[0-9]{1,9}$ ]] || refuse "--seed needs a number of at most 9 digits"
+      seed=$((10#$2))
+      shift
+      ;;
+    --list) only_list=yes ;;
+    --strict) report_options+=(--strict) ;;
+    -*) refuse "unknown option '$1'; see tests/run.sh --help" ;;
+    *) patterns+=("$1") ;;
     esac
     shift
-    ;;
-  *)
-    echo "run.sh: unknown argument '$1'; see tests/run.sh --help" >&2
-    exit 2
-    ;;
-  esac
-  shift
-done
-[ "${#suites[@]}" -gt 0 ] || suites=(unit mount etcd debian13 sim sanitize)
-is_wanted() { [[ " ${suites[*]} " == *" $1 "* ]]; }
+  done
+}
 
-# A machine may have neither a home nor a terminal.
-export HOME=${HOME:-/tmp} LC_ALL=C.UTF-8
+parse_duration() {
+  local -A unit_seconds=([s]=1 [m]=60 [h]=3600)
+  [[ $1 =~ ^([1-9][0-9]{0,5})([smh])$ ]] || refuse "'$1' is not a duration such as 90s, 20m or 8h"
+  soak_seconds=$((BASH_REMATCH[1] * ${unit_seconds[${BASH_REMATCH[2]}]}))
+}
+
+announce_system_tier() {
+  local answer missing
+  missing=$(packages_missing build default full etcd llvm system | paste -sd ' ')
+  cat <<END
+--system does the following to this machine:
+  - It installs the missing packages with apt: ${missing:-none}.
+  - It installs the S3 server s3rver with npm in $s3rver_dir.
+  - It downloads Debian 12 and 13 with debootstrap into temporary directories (about 4 GB).
+  - It attaches loop devices, and it mounts, fills and freezes filesystems on them. While one is
+    frozen, sync(2) blocks for every process on the machine.
+  - It creates mount, PID and network namespaces and a control group. Inside them it installs the
+    Debian package on an overlay of the root filesystem, and it starts systemd.
+  - It starts etcd and PostgreSQL servers that listen on loopback addresses or local sockets.
+  - It drops the page cache of the whole machine, for the test of the benchmarks.
+Only the packages and s3rver remain afterwards.
+END
+  [ "$(id -u)" -eq 0 ] || refuse "--system needs root; run 'sudo tests/run.sh --system'"
+  if [ -t 0 ]; then
+    read -r -p "Continue? [y/N] " answer
+    [[ $answer == [yY]* ]] || refuse "cancelled; nothing was changed"
+  fi
+}
+
+# Runs a step of the build and shows its output only if it fails. The lock keeps mount.sh and other
+# runs of this script out of the build directory meanwhile.
+build_step() {
+  flock "$build" "$@" >"$work/build.log" 2>&1 && return
+  cat "$work/build.log"
+  echo "the build failed: $*"
+  echo "0 passed, 1 failed, 0 skipped"
+  exit 1
+}
+
+configure() {
+  local -a arguments
+  read -ra arguments <<<"${QUORUMFS_MESON_ARGS-}"
+  if ! mkdir -p "$build" 2>/dev/null || [ ! -w "$build" ]; then
+    refuse "cannot write to $build; set QUORUMFS_BUILD_DIR to a directory of your own"
+  fi
+  if [ ! -e "$build/build.ninja" ]; then
+    build_step meson setup "${arguments[@]}" "$build" "$top"
+  elif [ "${#arguments[@]}" -gt 0 ]; then
+    build_step meson configure "${arguments[@]}" "$build"
+  fi
+  build_step ninja -C "$build" build.ninja
+}
+
+# Sets `tests` to the names of the tier's tests that match the patterns.
+select_tests() {
+  local -a tiers=("$tier") all matches
+  local pattern name
+  [ "$tier" != full ] || tiers+=(default)
+  mapfile -t all < <(list_tests "$build" "${tiers[@]}")
+  tests=()
+  for pattern in "${patterns[@]:-*}"; do
+    matches=()
+    for name in "${all[@]}"; do
+      # shellcheck disable=SC2053 # The right side is meant as a pattern.
+      [[ $name != $pattern ]] || matches+=("$name")
+    done
+    [ "${#matches[@]}" -gt 0 ] ||
+      refuse "the $tier tier has no test '$pattern'; --list prints the tests of a tier"
+    tests+=("${matches[@]}")
+  done
+}
+
+# Installs what the selected tests need beyond the default tier.
+install_tier_packages() {
+  local -a groups=(full)
+  [ "$tier" != default ] || return 0
+  [[ ${tests[*]} != *etcd* ]] || groups+=(etcd)
+  [[ ! ${tests[*]} =~ lint|sanitize|soak-fuzz ]] || groups+=(llvm)
+  [ "$tier" != system ] || groups+=(system)
+  packages_require "${groups[@]}" || return
+  if [ "$tier" = system ]; then
+    export S3_SERVER=s3rver
+    packages_install_s3rver
+  fi
+}
+
+# Removes the temporary directory, including any mounts that interrupted tests have left in it.
+clean_up() {
+  local mountpoint
+  wait
+  while read -r mountpoint; do
+    umount -l "$mountpoint" || fusermount3 -uz "$mountpoint"
+  done 2>/dev/null < <(awk -v work="$work/" 'index($5, work) == 1 { print $5 }' /proc/self/mountinfo)
+  rm -rf --one-file-system "$work"
+}
+
+# Runs the tests round after round, each time with a fresh seed, until the time is over. The order
+# is random too, so that short runs do not always cover the same tests.
+soak() {
+  local deadline=$((SECONDS + soak_seconds)) name fresh_seed
+  local -a queue=() started=()
+  while [ "$SECONDS" -lt "$deadline" ]; do
+    if [ "$(jobs -pr | wc -l)" -gt "$(nproc)" ]; then
+      wait -n
+      continue
+    fi
+    if [ "${#queue[@]}" -eq 0 ]; then
+      mapfile -t queue < <(printf '%s\n' "${tests[@]}" | grep -vx soak-known-failures | shuf)
+      # The known failures have fixed seeds, so they run once, at the start.
+      [[ ${#started[@]} -gt 0 || ${tests[*]} != *soak-known-failures* ]] || queue=(soak-known-failures "${queue[@]}")
+      [ "${#queue[@]}" -gt 0 ] || break
+    fi
+    name=${queue[0]} queue=("${queue[@]:1}") fresh_seed=$((SRANDOM % 1000000000))
+    started+=("$name")
+    SEED=$fresh_seed run_tests "$build" "$work/${#started[@]}.json" 1 "$name" |
+      sed -u "s,^ *1/1,seed $(printf %9d "$fresh_seed")," &
+  done
+  wait
+  for name in "${tests[@]}"; do
+    [[ " ${started[*]} " == *" $name "* ]] || not_started+=("$name")
+  done
+  tests=("${started[@]}")
+}
+
+parse_arguments "$@"
+[[ $tier != system || $only_list == yes ]] || announce_system_tier
 exec </dev/null
 cd "$top" || exit 2
+packages_require build default || exit 2
 
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
-needs_etcd() { [[ " ${suites[*]} " =~ \ (mount|etcd|sanitize)\  ]]; }
-mapfile -t missing < <(packages_missing_for_build && packages_missing_for_tests
-  ! needs_etcd || packages_missing_for_etcd
-  ! is_wanted sanitize || packages_missing_for_sanitizers)
-if { [ "${#missing[@]}" -gt 0 ] && ! (packages_install "${missing[@]}"); } ||
-  { needs_etcd && ! packages_install_s3rver; }; then
-  echo "0 passed, 1 failed"
-  exit 2
-fi
-
-work=$(mktemp -d) || exit 2
-log=$work/log brief=$work/brief
-clean_up() {
-  local job
-  for job in $(jobs -pr); do kill -- "-$job"; done 2>/dev/null
-  rm -rf "$work"
-}
+work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-run-XXXXXX") || exit 2
 trap clean_up EXIT
-
-# The simulator compiles the store a second time, and only its own suite needs it.
-targets() {
-  is_wanted sim || ninja -C "$build" -t query all meson-test-prereq | sed -n 's/^    //p' | grep -vE '^(all$|meson-|tests/sim/)'
-}
-
-build_all() {
-  local -a arguments=()
-  read -r -a arguments <<<"${QUORUMFS_MESON_ARGS-}"
-  mkdir -p "$build" && exec 9<"$build" && flock 9 || return 1
-  if [ -e "$build/build.ninja" ]; then
-    [ "${#arguments[@]}" -eq 0 ] || meson configure "$build" "${arguments[@]}" || return 1
-  else
-    meson setup --buildtype=release "${arguments[@]}" "$build" "$top" || return 1
-  fi
-  targets | xargs ninja -C "$build" && exec 9<&-
-}
-
-echo "building in $build"
-if ! build_all >"$log" 2>&1; then
-  cat "$log"
-  echo "the build failed"
-  finish 0 1
+configure
+select_tests
+if [ "$only_list" = yes ]; then
+  printf '%s\n' "${tests[@]}"
+  exit 0
 fi
-grep -E 'warning:' "$log"
+install_tier_packages || exit 2
+echo "building in $build"
+build_step ninja -C "$build"
+grep 'warning:' "$work/build.log"
+problem=$(check_fuse) || echo "The mount tests will be skipped, because FUSE is unusable: $problem"
 
-# Writes "PASSED FAILED" to $log.
-run_meson_suite() { # NAME
-  local ended failed patience=1
-  [ "$1" != unit ] || patience=4 # they have no watchdog of their own, and a busy machine is no hang
-  [ "$1" != sim ] || patience=20 # it gets only what other suites leave of the processors
-  rm -f "$build"/meson-logs/testlog-"$1".*
-  # Most tests mostly wait.
-  meson test -C "$build" --no-rebuild -t "$patience" --suite "quorumfs:$1" --num-processes $((2 * $(nproc))) --logbase "testlog-$1" 2>&1 |
-    grep --line-buffered -E '^ *[0-9]+/[0-9]+ '
-  ended=${PIPESTATUS[0]}
-  python3 "$top/tests/lib/count.py" "$1" "$build/meson-logs/testlog-$1.json" "$log" "$brief"
-  # Ended in the middle, it has a log of what was run until then.
-  if [ "$ended" -ne 0 ] && read -r _ failed <"$log" && [ "$failed" -eq 0 ]; then
-    echo "suite $1: meson test ended with $ended"
-    echo "0 1" >"$log"
-  fi
-}
+# The tests get the same environment everywhere. Without these settings, meson would draw a random
+# value for MALLOC_PERTURB_ and Python a random hash seed. Some tests act as other users, who must
+# be able to reach the temporary directory.
+umask 022
+chmod 755 "$work" && mkdir -m 1777 "$work/tmp" || exit 2
+export TMPDIR=$work/tmp HOME=${HOME:-$work/tmp} LC_ALL=C.UTF-8 SEED=${seed:-1}
+export MALLOC_PERTURB_=165 PYTHONHASHSEED=0 PYTHONDONTWRITEBYTECODE=1 GIT_CONFIG_GLOBAL=/dev/null
 
-# What needs only processors, and no clock, uses the time in which other suites wait.
-compute_meanwhile() {
-  local log=$work/sim.counts brief=$work/sim.brief
-  renice -n 19 -p "$BASHPID" >/dev/null
-  ! is_wanted sanitize || tests/sanitize.sh --build >/dev/null 2>&1 # its suite tells what fails
-  ! is_wanted sim || run_meson_suite sim >"$work/sim.output" 2>&1
-}
-touch "$work"/sim.{output,counts,brief}
-set -m # a process group of its own, for clean_up
-compute_meanwhile &
-set +m
-
-passed=0 failed=0
-for suite in "${suites[@]}"; do
-  echo "suite $suite, after $SECONDS s"
-  : >"$log"
-  case $suite in
-  debian13) tests/debian13.sh "$log" ;;
-  sim)
-    wait
-    cat "$work/sim.output"
-    cat "$work/sim.counts" >"$log"
-    cat "$work/sim.brief" >>"$brief"
-    ;;
-  sanitize)
-    wait
-    tests/sanitize.sh "$log"
-    ;;
-  *) run_meson_suite "$suite" ;;
-  esac
-  read -r suite_passed suite_failed <"$log" || suite_passed=0 suite_failed=1
-  passed=$((passed + suite_passed)) failed=$((failed + suite_failed))
-done
-finish "$passed" "$failed"
+not_started=()
+if [[ $tier == soak && -z $seed ]]; then
+  echo "running ${#tests[@]} tests in turn for $soak_seconds seconds"
+  soak
+else
+  echo "running ${#tests[@]} tests with seed $SEED"
+  # Most tests spend much of their time waiting, so several run on each processor.
+  run_tests "$build" "$work/all.json" $((3 * $(nproc))) "${tests[@]}"
+fi
+python3 tests/lib/report.py --tier "$tier" "${report_options[@]}" --expect "${tests[@]}" \
+  --not-started "${not_started[@]}" --logs "$work"/*.json

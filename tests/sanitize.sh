@@ -1,141 +1,117 @@
 #!/usr/bin/env bash
-# sanitize.sh - tests in builds that notice what else goes wrong in silence.
+# sanitize.sh - runs tests in builds that detect memory errors, undefined behaviour and data races.
 set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
-build=${QUORUMFS_BUILD_DIR:-$top/build}
+build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
+# shellcheck source=tests/lib/meson_tests.sh
+. "$top/tests/lib/meson_tests.sh"
 # shellcheck source=tests/lib/packages.sh
 . "$top/tests/lib/packages.sh"
 
 usage() {
-  cat <<'END_OF_USAGE'
-Usage: tests/sanitize.sh [OUT]
-       tests/sanitize.sh --build | --thread
-       tests/sanitize.sh --fuzz acl|conf|replica|requests [ARGUMENT...]
+  cat <<'END'
+Usage: tests/sanitize.sh address | thread
+       tests/sanitize.sh fuzz acl|conf|replica|requests [ARGUMENT]...
 
-Runs the unit tests, some seeds of the simulator and each fuzzer for a moment, built by clang with its sanitizers of addresses and
-undefined behaviour, and what uses threads, also through a mount, built with ThreadSanitizer; writes "PASSED FAILED" to OUT. This is
-the suite `sanitize` of tests/run.sh.
+  address  Runs the unit tests, the fuzz corpus, some simulator seeds and the basic mount tests
+           with AddressSanitizer and UndefinedBehaviorSanitizer. This is the test sanitize-address
+           of `tests/run.sh --full`.
+  thread   Runs the tests that use threads with ThreadSanitizer. This is the test sanitize-thread
+           of `tests/run.sh --system`.
+  fuzz     Runs one fuzzer, starting from $SEED, until it finds a failure or reaches a limit given
+           as a libFuzzer argument, such as -max_total_time=3600. A failing input is saved in
+           build-fuzz/ and printed in Base64. `tests/run.sh --soak` runs each fuzzer.
 
---build    only builds
---thread   only what uses threads
---fuzz     one fuzzer, until it finds something, or as libFuzzer's arguments say (-max_total_time=3600, -jobs=2; -help=1 lists
-           them). What it learns is kept in build-sanitized/learned; what it finds, in a file that it names, which can be given
-           as an argument.
-
-Builds in build-sanitized and build-thread, or beside $QUORUMFS_BUILD_DIR.
-END_OF_USAGE
+The output is TAP. Each mode builds in a directory of its own: build-address, build-thread or
+build-fuzz, next to build/ or $QUORUMFS_BUILD_DIR.
+END
 }
 
 export ASAN_OPTIONS=detect_stack_use_after_return=1 UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
 export TSAN_OPTIONS=suppressions=$top/tests/tsan.supp:history_size=4 G_SLICE=always-malloc
+export SEED=${SEED:-1}
 
-# Both processors are busy with what is needed, and with nothing else.
-make_build() { # DIRECTORY OPTION...
-  [ -e "$1/build.ninja" ] || CC=${CC:-clang} meson setup --buildtype=debugoptimized -Doptimization=1 -Db_lundef=false "${@:2}" "$1" "$top"
-}
-unit_tests() { # DIRECTORY: all but those of the program and its documents
-  meson test -C "$1" --list --suite quorumfs:unit 2>/dev/null | sed -n 's,^quorumfs:unit / ,,p' | grep -vxE 'documents|version'
-}
-
-run_fuzzer() { # NAME ARGUMENT...
-  mkdir -p "$build-sanitized/learned/$1"
-  (cd "$build-sanitized" && exec "./tests/fuzz/fuzz_$1" "${@:2}" "learned/$1" "$top/tests/fuzz/corpus/$1")
+# build_step COMMAND...: runs at low priority, because other tests run at the same time.
+build_step() {
+  nice flock "$variant" "$@" >"$work/log" 2>&1 && return
+  tail -60 "$work/log" | sed 's/^/# /'
+  printf 'not ok 1 - the build in %s\n1..1\n' "$variant"
+  exit 1
 }
 
-with_addresses() {
-  make_build "$build-sanitized" -Db_sanitize=address,undefined -Dc_args=-fsanitize=fuzzer-no-link
+# configure COMPILER OPTION...
+configure() {
+  mkdir -p "$variant"
+  [ -e "$variant/build.ninja" ] || build_step env CC="$1" meson setup --buildtype=debugoptimized \
+    -Doptimization=1 -Db_lundef=false "${@:2}" "$variant" "$top"
+  build_step ninja -C "$variant" build.ninja
 }
 
-build_for_addresses() {
-  ninja -C "$build-sanitized" quorumfs tests/sim/sim tests/fuzz/fuzz_{acl,conf,replica,requests}
+# run_and_report NAME...: builds and runs these tests, and prints one test point for each.
+run_and_report() {
+  build_step ninja -C "$variant"
+  run_tests "$variant" "$work/results.json" "$(nproc)" "$@" >/dev/null
+  python3 "$top/tests/lib/report.py" --tap --expect "$@" --logs "$work/results.json"
 }
 
-threaded_units=(env_thread effects store engine links allowed linked lives starts repair events)
-build_for_threads() {
-  CC=${CC:-gcc} make_build "$build-thread" -Db_sanitize=thread &&
-    ninja -C "$build-thread" quorumfs tests/mount/{one_key,crossing/crossing} tests/lib/slowfuse.so \
-      "${threaded_units[@]/#/tests/unit/test_}"
+run_address() {
+  local -a tests
+  configure "clang-$llvm_version" -Db_sanitize=address,undefined
+  mapfile -t tests < <(list_tests "$variant" default full | grep -E '^(unit|fuzz)-')
+  # An engine that is closed while it works leaves memory to the end of the process.
+  ASAN_OPTIONS=detect_leaks=0:$ASAN_OPTIONS run_and_report "${tests[@]}" mount-{basics,timestamps}
 }
 
-passed=0 failed=0
-count() { # NAME STATUS LOG
-  if [ "$2" -eq 0 ]; then
-    passed=$((passed + 1))
-  else
-    failed=$((failed + 1))
-    echo "FAILED: $1"
-    tail -60 "$3"
-  fi
+run_thread() {
+  configure gcc -Db_sanitize=thread
+  run_and_report unit-{env_thread,effects,store,engine,links,allowed,linked,lives,starts,repair,events} \
+    mount-{concurrency,one_key,events,crossing}
 }
 
-run_all() { # LOG
-  local name tests
-  if ! with_addresses >"$1" 2>&1; then
-    count "the build" 1 "$1"
+# run_fuzzer NAME ARGUMENT...
+run_fuzzer() {
+  local name=$1 input
+  configure "clang-$llvm_version" -Db_sanitize=address,undefined -Dc_args=-fsanitize=fuzzer-no-link
+  build_step ninja -C "$variant" "tests/fuzz/fuzz_$name"
+  mkdir "$work/learned"
+  echo "1..1"
+  echo "# seed $SEED"
+  if "$variant/tests/fuzz/fuzz_$name" -seed="$SEED" -artifact_prefix="$variant/" "${@:2}" \
+    "$work/learned" "$top/tests/fuzz/corpus/$name" >"$work/log" 2>&1; then
+    echo "ok 1 - fuzz_$name: $(tail -1 "$work/log")"
     return
   fi
-  mapfile -t tests < <(unit_tests "$build-sanitized")
-  build_for_addresses >"$1" 2>&1
-  count "the build" $? "$1"
-  # An engine that is closed while it works leaves memory to the end of the process.
-  ASAN_OPTIONS=detect_leaks=0:$ASAN_OPTIONS meson test -C "$build-sanitized" --num-processes $((2 * $(nproc))) \
-    --timeout-multiplier 5 --print-errorlogs "${tests[@]}" >"$1" 2>&1
-  count "unit tests" $? "$1"
-  "$build-sanitized/tests/sim/sim" --seeds 40 >"$1" 2>&1
-  count "simulator" $? "$1"
-  ETCD_SEEDS=5 "$build-sanitized/tests/sim/sim" --scenario /etcd >"$1" 2>&1
-  count "hosts over etcd" $? "$1"
-  for name in acl conf replica requests; do
-    rm -rf "$build-sanitized/learned/$name"
-    run_fuzzer "$name" -seed=1 -runs=5000 >"$1" 2>&1
-    count "fuzz_$name" $? "$1"
-  done
+  echo "not ok 1 - fuzz_$name"
+  tail -80 "$work/log" | sed 's/^/# /'
+  input=$(sed -n 's/.*Test unit written to //p' "$work/log")
+  echo "# replay the failing input: $variant/tests/fuzz/fuzz_$name $input"
+  return 1
 }
 
-run_threads() { # LOG
-  local name
-  local -a fixed=()
-  # Where addresses are more random than it knows, ThreadSanitizer does not start.
-  ! setarch -R true 2>/dev/null || fixed=(setarch -R)
-  build_for_threads >"$1" 2>&1
-  count "the build for threads" $? "$1"
-  "${fixed[@]}" meson test -C "$build-thread" --num-processes "$(nproc)" --timeout-multiplier 10 --print-errorlogs "${threaded_units[@]}" >"$1" 2>&1
-  count "unit tests with threads" $? "$1"
-  for name in concurrency one_key events crossing; do
-    QUORUMFS=$build-thread/quorumfs CROSSING_SECONDS=16 "${fixed[@]}" bash tests/mount/test_$name.sh >"$1" 2>&1
-    count "threads of mount test $name" $? "$1"
-  done
-}
+case "$#:${1-}" in
+1:-h | 1:--help) usage && exit 0 ;;
+1:address) packages_require build default llvm || exit 2 ;;
+1:thread)
+  # ThreadSanitizer does not start if the kernel randomises addresses more than it expects.
+  if (($(sed 's/^/0x/' /proc/self/personality) & 0x40000)) || ! setarch -R true 2>/dev/null; then
+    packages_require build default || exit 2
+  else
+    exec setarch -R "$0" "$@"
+  fi
+  ;;
+*:fuzz)
+  [ -e "$top/tests/fuzz/fuzz_${2-}.c" ] || { usage >&2 && exit 2; }
+  packages_require build llvm || exit 2
+  ;;
+*) usage >&2 && exit 2 ;;
+esac
 
-case ${1-} in
--h | --help)
-  usage
-  ;;
---fuzz)
-  [ $# -ge 2 ] && [ -e "$top/tests/fuzz/fuzz_$2.c" ] || { usage >&2; exit 2; }
-  with_addresses && ninja -C "$build-sanitized" "tests/fuzz/fuzz_$2" && run_fuzzer "${@:2}"
-  ;;
---build)
-  with_addresses && build_for_addresses && build_for_threads
-  ;;
---thread)
-  log=$(mktemp)
-  trap 'rm -f "$log"' EXIT
-  run_threads "$log"
-  echo "$passed passed, $failed failed"
-  [ "$failed" -eq 0 ]
-  ;;
--*)
-  usage >&2
-  exit 2
-  ;;
-*)
-  log=$(mktemp)
-  trap 'rm -f "$log"' EXIT
-  run_all "$log"
-  run_threads "$log"
-  echo "$passed $failed" >"${1:-/dev/stdout}"
-  [ "$failed" -eq 0 ]
-  ;;
+variant=$build-$1
+work=$(mktemp -d) || exit 2
+trap 'rm -rf "$work"' EXIT
+case $1 in
+address) run_address ;;
+thread) run_thread ;;
+fuzz) run_fuzzer "${@:2}" ;;
 esac

@@ -21,9 +21,7 @@ esac
 case " $* " in
 *" --help "* | *" -h "*) ;;
 *)
-  mapfile -t missing < <(packages_missing_for_build && packages_missing_for_bench)
-  # Servers that a package starts are not wanted: each run starts its own.
-  [ "${#missing[@]}" -eq 0 ] || RUNLEVEL=1 packages_install "${missing[@]}"
+  packages_require build bench || exit 2
   [ -e "$build/build.ninja" ] || meson setup --buildtype=release "$build" "$top" >/dev/null
   meson setup --reconfigure "$build" "$top" >/dev/null # client libraries may have come
   ninja -C "$build" >/dev/null

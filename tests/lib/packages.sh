@@ -1,87 +1,168 @@
 # shellcheck shell=bash
-# packages.sh - sourced by mount.sh and tests/run.sh: which Debian packages are missing, and getting them.
+# packages.sh - the Debian packages that the build and the tests need, and how they are installed.
+# mount.sh and the test scripts source this file.
 
-# Prints the packages (one a line) without which the program cannot be built or mounted.
-packages_missing_for_build() {
-  local command package module
-  while read -r command package; do
-    command -v "$command" >/dev/null 2>&1 || echo "$package"
-  done <<'END'
-cc gcc
-meson meson
-ninja ninja-build
-pkg-config pkg-config
-fusermount3 fuse3
-protoc-c protobuf-c-compiler
-END
-  printf '#include <stdio.h>\n' | cc -E - >/dev/null 2>&1 || echo libc6-dev
-  while IFS='|' read -r module package; do
-    pkg-config --exists "$module" >/dev/null 2>&1 || echo "$package"
-  done <<'END'
-fuse3 >= 3.14|libfuse3-dev
-glib-2.0 >= 2.74|libglib2.0-dev
-json-glib-1.0 >= 1.6|libjson-glib-dev
-sqlite3 >= 3.40|libsqlite3-dev
-libxxhash >= 0.8|libxxhash-dev
-liburing >= 2.3|liburing-dev
-libmicrohttpd >= 0.9.75|libmicrohttpd-dev
-libcurl >= 7.88|libcurl4-openssl-dev
-libnghttp2 >= 1.52|libnghttp2-dev
-libprotobuf-c >= 1.4|libprotobuf-c-dev
-END
-  # TLS to etcd: GIO loads it at run time.
-  module=$(pkg-config --variable=giomoduledir gio-2.0 2>/dev/null || true)
-  [ -e "$module/libgiognutls.so" ] || [ -e "$module/libgioopenssl.so" ] || echo glib-networking
+# The LLVM tools are pinned to a version that both Debian 12 and Debian 13 have, so that the
+# formatter and the linter give the same results on both.
+llvm_version=19
+
+# Prints one line for each package: the groups that need it, its name, and a command that succeeds
+# if it is present. A probe instead of a query of dpkg also accepts software installed another way.
+#
+#   build     mount.sh and every tier
+#   default   every tier of tests/run.sh
+#   full      the mount tests of the other tiers
+#   etcd      the tests that start etcd and an S3 server
+#   llvm      the linters, the sanitizers and the fuzzers
+#   system    tests/run.sh --system
+#   bench     tests/bench/run.sh
+#   coverage  tests/coverage.sh
+packages_table() {
+  printf '%s\n' "\
+build        gcc                  has_command cc
+build        meson                has_command meson
+build        ninja-build          has_command ninja
+build        pkg-config           has_command pkg-config
+build        fuse3                has_command fusermount3
+build        libc6-dev            has_header stdio.h
+build        libfuse3-dev         has_library fuse3 3.14
+build        libglib2.0-dev       has_library glib-2.0 2.74
+build        libjson-glib-dev     has_library json-glib-1.0 1.6
+build        libsqlite3-dev       has_library sqlite3 3.40
+build        libxxhash-dev        has_library libxxhash 0.8
+build        liburing-dev         has_library liburing 2.3
+build        libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
+build        libcurl4-openssl-dev has_library libcurl 7.88
+build        libnghttp2-dev       has_library libnghttp2 1.52
+build        libprotobuf-c-dev    has_library libprotobuf-c 1.4
+build        protobuf-c-compiler  has_command protoc-c
+build        glib-networking      has_gio_tls
+default      attr                 has_command getfattr
+default      jq                   has_command jq
+default      procps               has_command ps
+default      sqlite3              has_command sqlite3
+full         acl                  has_command setfacl
+full         bats                 has_command bats
+full         cpio                 has_command cpio
+full         fish                 has_command fish
+full,bench   git                  has_command git
+full,bench   make                 has_command make
+full         patch                has_command patch
+full         python3-pytest       has_command pytest-3
+full         restic               has_command restic
+full,bench   rsync                has_command rsync
+full         vim                  has_command vim
+full         zsh                  has_command zsh
+etcd,bench   etcd-server          has_command etcd
+etcd,bench   etcd-client          has_command etcdctl
+etcd,bench   iproute2             has_command ip
+etcd         openssl              has_command openssl
+etcd         python3-botocore     has_python_module botocore
+llvm         clang-$llvm_version        has_command clang-$llvm_version
+llvm         libclang-rt-$llvm_version-dev has_sanitizer_runtime
+llvm         clang-format-$llvm_version has_command clang-format-$llvm_version
+llvm         clang-tidy-$llvm_version   has_command clang-tidy-$llvm_version
+llvm         shellcheck           has_command shellcheck
+system       btrfs-progs          has_command mkfs.btrfs
+system       e2fsprogs            has_command mkfs.ext4
+system       debootstrap          has_command debootstrap
+system       dpkg-dev             has_command dpkg-shlibdeps
+system       nodejs               has_command node
+system       npm                  has_command npm
+system,bench postgresql           has_command pg_createcluster
+bench        glusterfs-server     has_command glusterd
+bench        gnuplot-nox          has_command gnuplot
+bench        libhiredis-dev       has_library hiredis 0
+bench        redis-server         has_command redis-server
+coverage     gcovr                has_command gcovr"
 }
 
-# The same for what only the tests use.
-packages_missing_for_tests() {
-  local command package
-  while read -r command package; do
-    command -v "$command" >/dev/null 2>&1 || echo "$package"
-  done <<'END'
-sqlite3 sqlite3
-getfattr attr
-jq jq
-setfacl acl
-rsync rsync
-restic restic
-git git
-patch patch
-vim vim
-make make
-ar binutils
-objcopy binutils
-dpkg-shlibdeps dpkg-dev
-zsh zsh
-fish fish
-cpio cpio
-perl perl
-python3 python3
-ps procps
-pytest-3 python3-pytest
-bats bats
-mkfs.btrfs btrfs-progs
-END
+# Debian keeps administrative tools out of an ordinary user's PATH.
+has_command() { PATH=$PATH:/usr/sbin:/sbin command -v "$1"; }
+has_header() { cc -E - <<<"#include <$1>"; }
+has_library() { pkg-config --atleast-version "$2" "$1"; }
+has_python_module() { /usr/bin/python3 -c "import $1"; }
+has_sanitizer_runtime() { [ -d "$("clang-$llvm_version" -print-resource-dir)/lib/linux" ]; }
+# GIO loads its TLS implementation at run time.
+has_gio_tls() {
+  local modules
+  modules=$(pkg-config --variable=giomoduledir gio-2.0) &&
+    { [ -e "$modules/libgiognutls.so" ] || [ -e "$modules/libgioopenssl.so" ]; }
 }
 
-# The same for tests/lib/etcd.sh.
-packages_missing_for_etcd() {
-  local command package
-  while read -r command package; do
-    command -v "$command" >/dev/null 2>&1 || echo "$package"
-  done <<'END'
-etcd etcd-server
-etcdctl etcd-client
-openssl openssl
-ip iproute2
-node nodejs
-npm npm
-END
-  /usr/bin/python3 -c 'import botocore' 2>/dev/null || echo python3-botocore
+# packages_missing GROUP...: prints the packages of these groups that are missing, one per line.
+packages_missing() {
+  local -a row
+  local group
+  while read -ra row; do
+    for group in "$@"; do
+      [[ ,${row[0]}, == *",$group,"* ]] || continue
+      "${row[@]:2}" >/dev/null 2>&1 </dev/null || echo "${row[1]}"
+      break
+    done
+  done < <(packages_table)
 }
 
-# The object store of the tests. Debian has no small one, so npm puts it into the user's cache.
+# packages_require GROUP...: installs the missing packages of these groups, as root or with sudo.
+# If neither is possible, it prints the command that installs them. Fails if any remain missing.
+packages_require() {
+  local -a missing as_root=()
+  mapfile -t missing < <(packages_missing "$@")
+  [ "${#missing[@]}" -gt 0 ] || return 0
+  [ "$(id -u)" -eq 0 ] || as_root=(sudo)
+  if ! command -v apt-get >/dev/null || ! packages_may_install "${missing[@]}"; then
+    echo "quorumfs: packages are missing; install them with:" \
+      "sudo apt-get update && sudo apt-get install -y --no-install-recommends ${missing[*]}" >&2
+    return 1
+  fi
+  echo "quorumfs: installing ${missing[*]}" >&2
+  # The package lists can be absent or outdated. An update that fails for one repository does not
+  # necessarily prevent the installation.
+  packages_apt update || true
+  if ! packages_apt install --no-install-recommends "${missing[@]}"; then
+    echo "quorumfs: packages could not be installed: ${missing[*]}" >&2
+    return 1
+  fi
+  packages_disable_services "${missing[@]}"
+}
+
+# packages_may_install PACKAGE...: succeeds for root and for a user who can use sudo. Only on a
+# terminal does sudo get the chance to ask for a password.
+packages_may_install() {
+  [ "$(id -u)" -eq 0 ] || sudo -n true 2>/dev/null || {
+    [ -t 2 ] && command -v sudo >/dev/null &&
+      sudo -v -p "quorumfs: to install $*, sudo needs the password of %p: "
+  }
+}
+
+# packages_apt ARGUMENT...: runs apt-get with the caller's `as_root`. It is silent unless it fails.
+packages_apt() {
+  local output
+  output=$("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -q -y "$@" 2>&1 </dev/null) && return
+  printf '%s\n' "$output" >&2
+  return 1
+}
+
+# packages_disable_services PACKAGE...: Debian starts a server when it installs it. The tests and
+# benchmarks start their own, so the services of the packages just installed are turned off again.
+packages_disable_services() {
+  local package service
+  for package in "$@"; do
+    case $package in
+    etcd-server) service=etcd ;;
+    glusterfs-server) service=glusterd ;;
+    postgresql | redis-server) service=$package ;;
+    *) continue ;;
+    esac
+    {
+      "${as_root[@]}" systemctl disable --now "$service" ||
+        "${as_root[@]}" /usr/sbin/invoke-rc.d "$service" stop || true
+    } >/dev/null 2>&1
+  done
+}
+
+# --system checks the S3 client against s3rver, an independent implementation. Debian has no small
+# S3 server, so npm installs this one into the user's cache.
 s3rver_version=3.7.1
 s3rver_dir=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/quorumfs/s3rver-$s3rver_version
 s3rver=$s3rver_dir/node_modules/.bin/s3rver
@@ -90,87 +171,4 @@ packages_install_s3rver() {
   echo "quorumfs: installing s3rver $s3rver_version in $s3rver_dir" >&2
   mkdir -p "$s3rver_dir" && npm install --prefix "$s3rver_dir" --ignore-scripts --no-audit \
     --no-fund --loglevel error "s3rver@$s3rver_version" >/dev/null
-}
-
-# The same for tests/sanitize.sh.
-packages_missing_for_sanitizers() { command -v clang >/dev/null 2>&1 || echo clang; }
-
-# The same for tests/bench/run.sh: the peers, and what talks to them.
-packages_missing_for_bench() {
-  local command package module
-  while read -r command package; do
-    command -v "$command" >/dev/null 2>&1 || echo "$package"
-  done <<'END'
-redis-server redis-server
-etcd etcd-server
-etcdctl etcd-client
-glusterd glusterfs-server
-gnuplot gnuplot-nox
-ip iproute2
-git git
-make make
-rsync rsync
-pg_createcluster postgresql
-python3 python3
-END
-  while IFS='|' read -r module package; do
-    pkg-config --exists "$module" >/dev/null 2>&1 || echo "$package"
-  done <<'END'
-hiredis|libhiredis-dev
-END
-}
-
-# packages_install PACKAGE...: by apt-get when we may, else one line that says what to do, and exit 2.
-packages_install() {
-  local -a as_root=()
-  local package
-  if [ "$(id -u)" -ne 0 ]; then
-    if sudo -n true >/dev/null 2>&1; then
-      as_root=(sudo -n)
-    else
-      as_root=(false)
-    fi
-  fi
-  if ! command -v apt-get >/dev/null 2>&1 || [ "${as_root[0]-}" = false ]; then
-    echo "quorumfs: packages are missing; install them with: sudo apt-get install -y $*" >&2
-    exit 2
-  fi
-  echo "quorumfs: installing $*" >&2
-  for package in "$@"; do
-    if ! apt-cache show "$package" >/dev/null 2>&1; then
-      packages_apt update
-      break
-    fi
-  done
-  # Lists that are too old name files that are gone: then once more with new ones.
-  if ! packages_apt install "$@" 2>/dev/null; then
-    packages_apt update
-    if ! packages_apt install "$@"; then
-      echo "quorumfs: packages could not be installed: $*" >&2
-      exit 2
-    fi
-  fi
-  # Debian starts the server that it installs. The tests start their own.
-  if [[ " $* " == *" etcd-server "* ]]; then
-    "${as_root[@]}" invoke-rc.d etcd stop >/dev/null 2>&1 || true
-    "${as_root[@]}" update-rc.d etcd disable >/dev/null 2>&1 || true
-  fi
-}
-
-# Quiet unless it fails. Uses `as_root` of packages_install.
-packages_apt() {
-  local log
-  log=$(mktemp)
-  local -a command=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -q -y)
-  case $1 in
-  update) command+=(update) ;;
-  install) shift && command+=(install --no-install-recommends "$@") ;;
-  esac
-  if "${command[@]}" >"$log" 2>&1 </dev/null; then
-    rm -f "$log"
-  else
-    cat "$log" >&2
-    rm -f "$log"
-    return 1
-  fi
 }

@@ -63,7 +63,7 @@ done
 ln -sf "$(command -v false)" "$work/bin/sudo"
 printf '#!%s\necho 1000\n' "$(command -v bash)" >"$work/bin/fake-id"
 rm "$work/bin/id" && mv "$work/bin/fake-id" "$work/bin/id" && chmod 755 "$work/bin/id"
-fails_with 2 "apt-get install -y gcc meson ninja-build pkg-config fuse3 libc6-dev libfuse3-dev libglib2.0-dev" \
+fails_with 2 "apt-get install -y --no-install-recommends gcc meson ninja-build pkg-config fuse3 libc6-dev libfuse3-dev libglib2.0-dev" \
   "without packages and rights it says what to install" env PATH="$work/bin" "$script" "$mnt"
 
 # Without /dev/fuse nothing is built: in a /dev of our own.
@@ -79,9 +79,7 @@ without_fuse() {
 }
 export -f without_fuse
 export script work mnt
-if [ "$(id -u)" -ne 0 ]; then
-  skip "without /dev/fuse" "only root"
-else
+if needs_root "without /dev/fuse"; then
   said=$(timeout 60 unshare -m bash -c without_fuse)
   if [ "$?" -eq 77 ]; then
     skip "without /dev/fuse" "no /dev of our own here"

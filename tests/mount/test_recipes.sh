@@ -46,9 +46,9 @@ quorumfs with bats wrong.bats >"$work/wrong" 2>&1
 is "$?" 1 "one that fails is told by the exit status"
 
 # --- a container, without one ---
-# packages_missing_for_build on a machine without anything.
-wanted=$(PATH=/nonexistent packages_missing_for_build 2>"$work/none" | sort | tr '\n' ' ')
-given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|glib-networking|lib.*-dev' | sort | tr '\n' ' ')
+# packages_missing build on a machine without anything.
+wanted=$(PATH=/nonexistent packages_missing build 2>"$work/none" | sort | tr '\n' ' ')
+given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|protobuf-c-compiler|glib-networking|lib.*-dev' | sort | tr '\n' ' ')
 is "$given" "$wanted" "the image has the packages that the build needs"
 built=$(sed -n '/meson setup/,$p' Dockerfile | tr -d '\\\n' | tr -s ' ' | sed 's/.*cd .src && //; s,/build,build-install,g')
 installed=$(grep -E '^(meson setup|sudo meson install) ' "$top/fs/doc/operating.md" | sed 's/sudo //; 1s/$/ \&\&/' | paste -sd ' ')

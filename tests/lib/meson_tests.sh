@@ -1,0 +1,19 @@
+# shellcheck shell=bash
+# meson_tests.sh - lists and runs the tests of a meson build directory. tests/run.sh and
+# tests/sanitize.sh source this file.
+
+# list_tests BUILD TIER...: prints the names of the tests of these tiers, one per line.
+list_tests() {
+  jq -r '.[] | select(.suite[0] | ltrimstr("quorumfs:") | IN($ARGS.positional[])) | .name' \
+    "$1/meson-info/intro-tests.json" --args "${@:2}"
+}
+
+# run_tests BUILD LOG JOBS NAME...: runs these tests, JOBS at a time, and prints a line as each one
+# ends. The results go to the file LOG, which tests/lib/report.py reads; there is no exit status.
+run_tests() {
+  local logbase=run-$BASHPID
+  meson test -C "$1" --no-rebuild --logbase "$logbase" --num-processes "$3" "${@:4}" 2>&1 |
+    tee "$2.output" | sed -unE 's,^( *[0-9]+/[0-9]+) (quorumfs:)?[a-z]+ [/-] (quorumfs:)?,\1 ,p'
+  mv "$1/meson-logs/$logbase.json" "$2" || cat "$2.output" >&2
+  rm -f "$1/meson-logs/$logbase".*
+}

@@ -1,0 +1,154 @@
+"""Summarises the JSON logs of `meson test`.
+
+Every TAP test point counts once. A program that crashed, timed out, broke its plan or reported
+nothing counts as one more failure, and so does a selected test that has no result. The last line
+is "N passed, M failed, K skipped", and the exit status is 1 if anything failed.
+"""
+import argparse
+import collections
+import json
+import os
+import re
+import sys
+
+POINT = re.compile(r"(not )?ok\b[ 0-9]*(?:- )?(.*?)\s*(?:#\s*(SKIP|TODO)\b\s*(.*))?$")
+PROGRAM_SKIPPED = re.compile(r"1\.\.0\s*#\s*SKIP\b\s*(.*)")
+EXCUSED = "# excused: "
+UNAVOIDABLE_SKIPS = os.path.join(os.path.dirname(__file__), "unavoidable_skips.txt")
+OUTPUT_LINES_MAX = 200
+NAMES_MAX = 6
+
+
+class Result:
+    """The outcome of one test program."""
+
+    def __init__(self, entry, tier, may_skip):
+        # Meson writes "PROJECT:SUITE / NAME".
+        self.name = entry["name"].split()[-1].split(":")[-1]
+        self.seed = (entry.get("env") or {}).get("SEED")
+        self.stdout = (entry.get("stdout") or "").splitlines()
+        self.stderr = (entry.get("stderr") or "").splitlines()
+        self.passed = 0
+        self.failures = []  # descriptions
+        self.skips = []  # reasons
+        self.excuses = []
+        for line in self.stdout:
+            self.read_line(line, may_skip)
+        if entry["result"] not in ("OK", "SKIP", "EXPECTEDFAIL", "FAIL") or (
+                entry["result"] == "FAIL" and not self.failures):
+            self.failures.append(f"the program ended with {entry['result']}")
+        elif not (self.passed or self.failures or self.skips):
+            self.failures.append("the program reported no test point")
+        if self.excuses and tier != "soak":
+            self.failures.append("only a test of the soak tier may excuse samples")
+
+    def read_line(self, line, may_skip):
+        if line.startswith(EXCUSED):
+            self.excuses.append(line[len(EXCUSED):])
+        elif match := PROGRAM_SKIPPED.match(line):
+            self.skip("the whole program", match[1], may_skip)
+        elif match := POINT.match(line):
+            failed, name, directive, reason = match.groups()
+            if directive == "TODO" and failed:
+                self.skips.append(f"expected failure: {name}: {reason}")
+            elif directive == "TODO":
+                self.failures.append(f"{name} passed, but is listed as an expected failure")
+            elif failed:
+                self.failures.append(name)
+            elif directive == "SKIP":
+                self.skip(name, reason, may_skip)
+            else:
+                self.passed += 1
+
+    def skip(self, name, reason, may_skip):
+        if not reason:
+            self.failures.append(f"{name} was skipped without a reason")
+        elif not may_skip(reason):
+            self.failures.append(f"{name} was skipped for an avoidable reason: {reason}")
+        else:
+            self.skips.append(reason)
+
+    def output(self):
+        """Returns the end of what the program printed, without the points that passed."""
+        stdout = [line for line in self.stdout if not line.startswith("ok ")]
+        return stdout[-OUTPUT_LINES_MAX:] + [f"stderr: {line}" for line in self.stderr[-OUTPUT_LINES_MAX:]]
+
+
+def read_results(arguments):
+    with open(UNAVOIDABLE_SKIPS, encoding="utf-8") as file:
+        unavoidable = {line.strip() for line in file if not line.startswith("#")}
+
+    def may_skip(reason):
+        return not arguments.strict or reason in unavoidable
+
+    results = []
+    for path in filter(os.path.exists, arguments.logs):
+        with open(path, encoding="utf-8", errors="replace") as log:
+            results += [Result(json.loads(line), arguments.tier, may_skip) for line in log if line.strip()]
+    reported = {result.name for result in results}
+    absent = [name for name in arguments.expect if name not in reported]
+    return results + [Result({"name": name, "result": "no result"}, arguments.tier, may_skip) for name in absent]
+
+
+def print_as_tap(results):
+    """Prints one point per program, for a test that runs other tests."""
+    for number, result in enumerate(results, 1):
+        if result.failures:
+            print(f"not ok {number} - {result.name}")
+            print(*(f"# {line}" for line in result.output() + result.failures), sep="\n")
+        else:
+            print(f"ok {number} - {result.name}" + ("" if result.passed else f" # SKIP {result.skips[0]}"))
+    print(f"1..{len(results)}")
+
+
+def print_skips(results, not_started):
+    """Prints one line per reason. Returns the number of skips."""
+    skipped = collections.defaultdict(list)
+    for result in results:
+        for reason in result.skips:
+            skipped[reason].append(result.name)
+    for name in not_started:
+        skipped["the duration of --soak was too short to reach it"].append(name)
+    for reason, names in sorted(skipped.items()):
+        distinct = sorted(set(names))
+        more = f" and {len(distinct) - NAMES_MAX} more" if len(distinct) > NAMES_MAX else ""
+        print(f"skipped {len(names)}: {reason} ({', '.join(distinct[:NAMES_MAX])}{more})")
+    return sum(map(len, skipped.values()))
+
+
+def print_summary(results, arguments):
+    failed = [result for result in results if result.failures]
+    for result in failed:
+        print(f"\noutput of {result.name}:", *(f"  {line}" for line in result.output()), sep="\n")
+    print()
+    for result in results:
+        for excuse in result.excuses:
+            print(f"excused by {result.name}: {excuse}")
+    skips = print_skips(results, arguments.not_started)
+    option = "" if arguments.tier == "default" else f" --{arguments.tier}"
+    for result in failed:
+        print(f"FAILED {result.name}:", *(f"  {failure}" for failure in result.failures), sep="\n")
+        seed = f" --seed {result.seed}" if result.seed else ""
+        print(f"  replay: tests/run.sh{option}{seed} {result.name}")
+    print(f"{sum(result.passed for result in results)} passed, "
+          f"{sum(len(result.failures) for result in results)} failed, {skips} skipped")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--tier", default="default", help="the tier that was run")
+    parser.add_argument("--strict", action="store_true", help="count avoidable skips as failures")
+    parser.add_argument("--tap", action="store_true", help="print one TAP point per program instead")
+    parser.add_argument("--expect", nargs="+", required=True, metavar="NAME", help="the tests that were started")
+    parser.add_argument("--not-started", nargs="*", default=[], metavar="NAME", help="count these as skipped")
+    parser.add_argument("--logs", nargs="*", required=True, metavar="FILE")
+    arguments = parser.parse_args()
+    results = read_results(arguments)
+    if arguments.tap:
+        print_as_tap(results)
+    else:
+        print_summary(results, arguments)
+    return int(any(result.failures for result in results))
+
+
+sys.exit(main())

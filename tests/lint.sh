@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# lint.sh - checks the formatting of all C files, runs clang-tidy on the product and shellcheck on
+# all scripts. The output is TAP; this is the test `lint` of `tests/run.sh --full`. It needs a
+# finished build in build/ or $QUORUMFS_BUILD_DIR.
+#
+# lint.sh --format - formats all C files in place.
+set -u
+
+top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
+build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
+# shellcheck source=tests/lib/packages.sh
+. "$top/tests/lib/packages.sh"
+cd "$top" || exit 2
+
+if [[ ! $* =~ ^(--format)?$ ]]; then
+  echo "Usage: tests/lint.sh [--format]" >&2
+  exit 2
+fi
+packages_require default llvm || exit 2
+
+format() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
+
+check_scripts() {
+  { printf '%s\n' mount.sh .ci/run fs/quorumfs.bash && find fs tests -name '*.sh'; } | xargs shellcheck -x
+}
+
+# The tests compile many of the product's files a second time. Their commands are left out, so that
+# each file is checked once.
+check_product() {
+  jq 'map(select((.output | startswith("tests/") | not) and (.file | test("(^|/)\\.\\./|^/"))))' \
+    "$build/compile_commands.json" >"$work/compile_commands.json" || return
+  find cluster fs storage -name '*.c' |
+    xargs -n 10 -P "$(nproc)" "clang-tidy-$llvm_version" -p "$work" --quiet 2>&1 |
+    sed '/^[0-9]* warnings\? generated\.$/d'
+  return "${PIPESTATUS[1]}"
+}
+
+# check NAME COMMAND...
+check() {
+  points=$((points + 1))
+  if "${@:2}" >"$work/log" 2>&1; then
+    echo "ok $points - $1"
+  else
+    echo "not ok $points - $1"
+    head -150 "$work/log" | sed 's/^/# /'
+    status=1
+  fi
+}
+
+if [ "${1-}" = --format ]; then
+  format -i
+  exit
+fi
+
+work=$(mktemp -d) || exit 2
+trap 'rm -rf "$work"' EXIT
+renice -n 10 -p $$ >/dev/null 2>&1 # Other tests run at the same time.
+points=0 status=0
+check "the C files are formatted (tests/lint.sh --format formats them)" format --dry-run --Werror
+check "shellcheck accepts the scripts" check_scripts
+check "clang-tidy accepts the product" check_product
+echo "1..$points"
+exit "$status"
