@@ -20,7 +20,7 @@ microhttpd_dep = dependency('libmicrohttpd', version: '>= 0.9.75')
 thread_dep = dependency('threads')
 math_dep = cc.find_library('m', required: false)
 
-if get_option('b_sanitize') == 'thread' # tests/sanitize.sh --thread
+if get_option('b_sanitize') == 'thread' # tests/sanitize.sh thread
   glib_dep = declare_dependency(dependencies: glib_dep,
     link_with: static_library('glib_locks', 'tests/lib/glib_locks.c', dependencies: glib_dep))
 endif

@@ -1,4 +1,5 @@
 # bash completion for quorumfs                                             -*- shell-script -*-
+# shellcheck disable=SC2207 # compgen prints the candidates as words to be split.
 # Commands, options, mount options, node numbers and states; paths are completed as files.
 
 _quorumfs_mount_options='store= existing nodes= replicas= node1= sync async timeout= tombstone_grace= scrub_period= history= history_step= size= cached_names= nouring log= metrics= ephemeral

@@ -21,7 +21,7 @@ packages_require default llvm || exit 2
 format() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
 
 check_scripts() {
-  { printf '%s\n' mount.sh .ci/run fs/quorumfs.bash && find fs tests -name '*.sh'; } | xargs shellcheck -x
+  { printf '%s\n' mount.sh .ci/run fs/quorumfs.bash && find fs tests -name '*.sh'; } | xargs shellcheck -x --severity=warning
 }
 
 # The tests compile many of the product's files a second time. Their commands are left out, so that
@@ -29,9 +29,9 @@ check_scripts() {
 check_product() {
   jq 'map(select((.output | startswith("tests/") | not) and (.file | test("(^|/)\\.\\./|^/"))))' \
     "$build/compile_commands.json" >"$work/compile_commands.json" || return
-  find cluster fs storage -name '*.c' |
-    xargs -n 10 -P "$(nproc)" "clang-tidy-$llvm_version" -p "$work" --quiet 2>&1 |
-    sed '/^[0-9]* warnings\? generated\.$/d'
+  find cluster fs storage -name '*.c' -print0 |
+    xargs -0 -n 10 -P "$(nproc)" "clang-tidy-$llvm_version" -p "$work" --quiet 2>&1 |
+    sed -E '/^[0-9]+ warnings? generated|\] Processing file /d'
   return "${PIPESTATUS[1]}"
 }
 

@@ -22,7 +22,7 @@ Tiers:
   (none)             unit tests, the simulator and real mounts that cover the main job.
                      Needs no root. Takes less than 5 minutes, including the build.
   --full             also all other mount tests, mutations, a core set over etcd and S3,
-                     sanitizers and linters. Takes less than 15 minutes more.
+                     sanitizers and linters.
   --system           tests that change the machine, and everything over etcd. Needs root.
                      It first lists what it will do.
   --soak [DURATION]  random tests with fresh seeds, fuzzers and long stress runs. No test
@@ -92,8 +92,8 @@ announce_system_tier() {
     frozen, sync(2) blocks for every process on the machine.
   - It creates mount, PID and network namespaces and a control group. Inside them it installs the
     Debian package on an overlay of the root filesystem, and it starts systemd.
-  - It starts etcd and PostgreSQL servers that listen on loopback addresses or local sockets.
-  - It drops the page cache of the whole machine, for the test of the benchmarks.
+  - It starts etcd and other servers that listen on local addresses.
+  - It drops the page cache of the whole machine, several times.
 Only the packages and s3rver remain afterwards.
 END
   [ "$(id -u)" -eq 0 ] || refuse "--system needs root; run 'sudo tests/run.sh --system'"
@@ -181,10 +181,7 @@ soak() {
       continue
     fi
     if [ "${#queue[@]}" -eq 0 ]; then
-      mapfile -t queue < <(printf '%s\n' "${tests[@]}" | grep -vx soak-known-failures | shuf)
-      # The known failures have fixed seeds, so they run once, at the start.
-      [[ ${#started[@]} -gt 0 || ${tests[*]} != *soak-known-failures* ]] || queue=(soak-known-failures "${queue[@]}")
-      [ "${#queue[@]}" -gt 0 ] || break
+      mapfile -t queue < <(shuf -e "${tests[@]}")
     fi
     name=${queue[0]} queue=("${queue[@]:1}") fresh_seed=$((SRANDOM % 1000000000))
     started+=("$name")

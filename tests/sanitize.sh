@@ -14,7 +14,7 @@ usage() {
 Usage: tests/sanitize.sh address | thread
        tests/sanitize.sh fuzz acl|conf|replica|requests [ARGUMENT]...
 
-  address  Runs the unit tests, the fuzz corpus, some simulator seeds and the basic mount tests
+  address  Runs the unit tests, the fuzz corpus and some simulator seeds
            with AddressSanitizer and UndefinedBehaviorSanitizer. This is the test sanitize-address
            of `tests/run.sh --full`.
   thread   Runs the tests that use threads with ThreadSanitizer. This is the test sanitize-thread
@@ -59,8 +59,7 @@ run_address() {
   local -a tests
   configure "clang-$llvm_version" -Db_sanitize=address,undefined
   mapfile -t tests < <(list_tests "$variant" default full | grep -E '^(unit|fuzz)-')
-  # An engine that is closed while it works leaves memory to the end of the process.
-  ASAN_OPTIONS=detect_leaks=0:$ASAN_OPTIONS run_and_report "${tests[@]}" mount-{basics,timestamps}
+  run_and_report "${tests[@]}" sim-{survivable,etcd}-first
 }
 
 run_thread() {

@@ -21,8 +21,7 @@
 #include <string.h>
 
 /* The numbers beside `node` and the view; each has a row of its name. */
-#define SCALAR(field)                                                                              \
-  { #field, offsetof(QfsNodeMeta, field) }
+#define SCALAR(field) {#field, offsetof(QfsNodeMeta, field)}
 static const struct {
   const char *name;
   gsize offset;

@@ -16,7 +16,7 @@ typedef enum {
 } QfsRowShape;
 
 /* Column `kind`: the kind, and the number of names above it. */
-#define QFS_ROW_KIND(column) ((QfsKind)((column)&255))
+#define QFS_ROW_KIND(column) ((QfsKind)((column) & 255))
 #define QFS_ROW_NLINK(column) ((guint32)((column) >> 8))
 
 #define QFS_ROW_HEAD_COLUMNS 24

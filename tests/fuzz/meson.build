@@ -5,6 +5,7 @@ foreach name, dep : {'acl': fs_dep, 'conf': fs_dep, 'requests': fs_dep, 'replica
   fuzzer = executable('fuzz_' + name, sources, dependencies: dep, include_directories: root_inc,
     link_args: draws ? ['-fsanitize=fuzzer'] : [])
   if not draws
-    test('fuzz-' + name, fuzzer, args: meson.current_source_dir() / 'corpus' / name, suite: 'default', protocol: 'tap')
+    test('fuzz-' + name, fuzzer, args: meson.current_source_dir() / 'corpus' / name, suite: 'default', protocol: 'tap',
+      timeout: hang_seconds)
   endif
 endforeach

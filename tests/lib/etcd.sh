@@ -82,7 +82,7 @@ etcd_ctl() {
     status=0
     { errors=$(etcdctl --endpoints "${etcd_endpoints//+/,}" --dial-timeout 60s --command-timeout 60s \
       "${etcdctl_flags[@]}" "$@" 2>&1 >&3) || status=$?; } 3>&1
-    # Unlike a mount, etcdctl gives up if an election or a stall interrupts its request. The
+    # Unlike a mount, etcdctl fails if an election or a stall interrupts its request. The
     # interrupted request may have been applied.
     [[ $attempt -eq 1 || ! $errors =~ (already exists|is not granted|lease not found) ]] || return 0
     [[ $status -ne 0 && $errors =~ (request timed out|leader changed|no leader|invalid auth token) ]] || break
@@ -223,7 +223,7 @@ find_objects() {
   find "$work/s3/bucket" -ignore_readdir_race -type f -name "$pattern" "$@"
 }
 count_objects() { find_objects -print | wc -l; }
-# remove_object FILE: takes a file that find_objects printed. s3rver keeps metadata beside it.
+# remove_object FILE: takes a file that find_objects printed. s3rver keeps metadata next to it.
 remove_object() { if uses_s3rver; then rm "${1%_object}"_*; else rm "$1"; fi; }
 
 # ---- hosts: mounts of the one store ----

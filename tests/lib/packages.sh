@@ -48,6 +48,7 @@ full         fish                 has_command fish
 full,bench   git                  has_command git
 full,bench   make                 has_command make
 full         patch                has_command patch
+full         prometheus           has_command promtool
 full         python3-pytest       has_command pytest-3
 full         restic               has_command restic
 full,bench   rsync                has_command rsync
@@ -69,7 +70,7 @@ system       debootstrap          has_command debootstrap
 system       dpkg-dev             has_command dpkg-shlibdeps
 system       nodejs               has_command node
 system       npm                  has_command npm
-system,bench postgresql           has_command pg_createcluster
+bench        postgresql           has_command pg_createcluster
 bench        glusterfs-server     has_command glusterd
 bench        gnuplot-nox          has_command gnuplot
 bench        libhiredis-dev       has_library hiredis 0
@@ -151,7 +152,7 @@ packages_disable_services() {
     case $package in
     etcd-server) service=etcd ;;
     glusterfs-server) service=glusterd ;;
-    postgresql | redis-server) service=$package ;;
+    postgresql | prometheus | redis-server) service=$package ;;
     *) continue ;;
     esac
     {

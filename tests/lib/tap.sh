@@ -464,17 +464,18 @@ tell() {
 # `wait "$disturber"` when it is over.
 # shellcheck disable=SC2034
 disturb_nodes() {
-  local node=$((1 + RANDOM % 5))
+  # Every number is drawn first, so that later draws do not depend on the state of the nodes.
+  local node=$((1 + RANDOM % 5)) fault=$((RANDOM % 6)) pause=0.$((RANDOM % 3))
   disturber=
   [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ] || return 0
-  case $((RANDOM % 6)) in
+  case $fault in
   0) set_state "$node" down ;;
   1) set_state "$node" down && set_state $((1 + node % 5)) down ;;
   2) set_state "$node" crash ;;
   3)
     # Back while writers are at work.
     set_state "$node" crash
-    { sleep "0.$((RANDOM % 3))" && set_state "$node" up; } 2>/dev/null &
+    { sleep "$pause" && set_state "$node" up; } 2>/dev/null &
     disturber=$!
     ;;
   esac

@@ -18,10 +18,15 @@ What counts as acknowledged:
             power fails). What was not
             synced may be there or not, but only as one of the versions since the synced one.
 
+A new file that stays open for a second without a write is stored empty. An empty file is therefore a valid state until
+the first write is acknowledged. With TIMED=1 in the environment it is valid only if that second did pass, and the number of
+such slow creations is printed at the end.
+
 A subject is one key or two that change together. It keeps the states that it may be in: the one that is certain
 first, the latest last. Only one thread writes a subject, except the shared log and the names that are made with
 O_EXCL.
 """
+import contextlib
 import errno
 import hashlib
 import os
@@ -30,15 +35,21 @@ import re
 import signal
 import sys
 import threading
+import time
 
 MODE = "crash"
 ROOT = ""
 ABSENT = None
 DIRECTORY = "directory"
+TIMED = bool(os.environ.get("TIMED"))
+CREATION_SECONDS = 1  # QFS_CREATION_US
 
 
 def digest(data):
     return hashlib.blake2b(data, digest_size=12).hexdigest() + f":{len(data)}"
+
+
+EMPTY = digest(b"")
 
 
 def path_of(name):
@@ -166,6 +177,25 @@ class Writer(threading.Thread):
         line = f"{self.dir} {self.serial} {self.random.getrandbits(40)}\n".encode()
         return (line * (size // len(line) + 1))[:max(size, 1)]
 
+    @contextlib.contextmanager
+    def opened(self, subject, flags):
+        """Opens the subject's first key for writing. If that creates the file, the subject may be found empty."""
+        creates = subject.latest()[0] is ABSENT
+        empty = (EMPTY,) + subject.latest()[1:]
+        if creates:
+            subject.states.append(empty)
+        began = time.monotonic()
+        try:
+            with Closing(subject.names[0], os.O_WRONLY | flags) as descriptor:
+                yield descriptor
+        finally:
+            if creates and TIMED:
+                was_slow = time.monotonic() - began >= CREATION_SECONDS
+                self.traffic.creations_were_slow.append(was_slow)
+                # Over etcd, open(2) with O_APPEND stores the empty file at once, as ext4 does.
+                if not was_slow and not (os.environ.get("OVER_ETCD") and flags & os.O_APPEND):
+                    subject.states = [state for state in subject.states if state is not empty]
+
     def maybe_sync(self, descriptor):
         return (lambda: os.fsync(descriptor)) if self.random.random() < 0.4 else None
 
@@ -194,7 +224,7 @@ class Put(Writer):
         subject = self.random.choice(self.subjects)
         data = self.content(self.random.choice(self.sizes))
         synced = self.random.choice((0, 0, os.O_SYNC, os.O_DSYNC))
-        with Closing(subject.names[0], os.O_WRONLY | os.O_CREAT | os.O_TRUNC | synced) as descriptor:
+        with self.opened(subject, os.O_CREAT | os.O_TRUNC | synced) as descriptor:
             subject.attempt((digest(data),), lambda: write_all(descriptor, data),
                             (lambda: None) if synced else self.maybe_sync(descriptor))
         self.check_read(subject)
@@ -217,9 +247,7 @@ class Append(Writer):
             flags = os.O_APPEND
         new = latest[len(self.written[subject][-1]):] if flags == os.O_APPEND else latest
         self.written[subject].append(latest)
-        if os.environ.get("OVER_ETCD") and subject.latest() == (ABSENT,):
-            subject.states.append((digest(b""),))  # there open(2) makes the file, as on ext4
-        with Closing(subject.names[0], os.O_WRONLY | os.O_CREAT | flags) as descriptor:
+        with self.opened(subject, os.O_CREAT | flags) as descriptor:
             subject.attempt((digest(latest),), lambda: write_all(descriptor, new), self.maybe_sync(descriptor))
         if len(subject.states) == 1:
             self.written[subject] = [latest]
@@ -245,7 +273,7 @@ class Patch(Writer):
     def step(self):
         subject = self.subjects[0]
         held = subject.latest()[0]
-        if held is ABSENT or self.random.random() < 0.02:
+        if held in (ABSENT, EMPTY) or self.random.random() < 0.02:
             data = self.content(self.size)
             flags, offset, new = os.O_CREAT | os.O_TRUNC, 0, data
         else:
@@ -254,7 +282,7 @@ class Patch(Writer):
             data = self.known[held][:offset] + new + self.known[held][offset + len(new):]
             flags = 0
         self.known[digest(data)] = data
-        with Closing(subject.names[0], os.O_WRONLY | flags) as descriptor:
+        with self.opened(subject, flags) as descriptor:
             subject.attempt((digest(data),), lambda: os.pwrite(descriptor, new, offset), self.maybe_sync(descriptor))
         possible = {state[0] for state in subject.states}
         self.known = {key: value for key, value in self.known.items() if key in possible}
@@ -273,7 +301,7 @@ class Rename(Writer):
         names = [path_of(name) for name in subject.names]
         if first is ABSENT and second is ABSENT or self.random.random() < 0.2:
             data = self.content(self.random.choice((100, 5000, 300000)))
-            with Closing(subject.names[0], os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as descriptor:
+            with self.opened(subject, os.O_CREAT | os.O_TRUNC) as descriptor:
                 subject.attempt((digest(data), second), lambda: write_all(descriptor, data),
                                 self.maybe_sync(descriptor))
         elif first is not ABSENT:
@@ -297,7 +325,7 @@ class Delete(Writer):
             subject.attempt((DIRECTORY,), lambda: os.mkdir(path), self.maybe_sync_dir())
         elif held is ABSENT:
             data = self.content(self.random.choice((10, 500, 100000)))
-            with Closing(subject.names[0], os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as descriptor:
+            with self.opened(subject, os.O_CREAT | os.O_TRUNC) as descriptor:
                 subject.attempt((digest(data),), lambda: write_all(descriptor, data), self.maybe_sync(descriptor))
         elif held == DIRECTORY:
             subject.attempt((ABSENT,), lambda: os.rmdir(path), self.maybe_sync_dir())
@@ -477,6 +505,7 @@ class Traffic:
         self.tried = set()
         self.log = 0
         self.killed = False
+        self.creations_were_slow = []
         self.writers = [kind(self, number) for kind, count in self.kinds for number in range(count)]
 
     def make_directories(self):
@@ -535,6 +564,7 @@ def main():
     ROOT, MODE, seed = sys.argv[1], sys.argv[2], sys.argv[3]
     if MODE not in ("crash", "power", "sync"):
         sys.exit("traffic.py: the mode is crash, power or sync")
+    os.umask(0o022)
     traffic = Traffic(seed)
     for line in sys.stdin:
         words = line.split()
@@ -548,6 +578,10 @@ def main():
             for problem in problems[:20]:
                 print(f"# {problem}"[:1000], file=sys.stderr, flush=True)
             print("bad" if problems else "good", len(problems), flush=True)
+    if TIMED:
+        slow = traffic.creations_were_slow
+        print(f"# excused: {sum(slow)} of {len(slow)} new files took a second to write and could have been stored empty",
+              file=sys.stderr)
 
 
 main()

@@ -11,7 +11,7 @@ mount_tests = {
   'attributes': {'tier': 'full'},
   'backup': {'tier': 'full'},
   'basics': {'tier': 'default'},
-  'bench': {'tier': 'full'},
+  'bench': {'tier': 'system'},
   'build': {'tier': 'full'},
   'catchup': {'tier': 'full'},
   'clock': {'tier': 'full'},

@@ -133,6 +133,18 @@ def compare(number, upper, lower, file, uid, gid, groups, deletes):
               f"{upper[:3]} {lower[:3]} {file and file[:3]}, lists: {[bool(d and d[3]) for d in (upper, lower, file)]}")
 
 
+def compare_missing_directories(number):
+    """A delete below missing directories is allowed exactly if the user could create them."""
+    upper, lower, uid, gid = draw(True), draw(True), lot.choice(USERS), lot.choice(GROUPS)
+    for twin in ("kernel", "daemon"):
+        make(f"{twin}-missing{number}", upper, lower, None)
+    expected = as_user(uid, gid, [], lambda: os.mkdir(f"{MOUNT}/kernel-missing{number}/a/b/no") or 0)
+    got = as_user(uid, gid, [], lambda: ask(f"delete - daemon-missing{number}/a/b/no/such/key\n".encode()))
+    if got != expected:
+        print(f"delete below missing directories by {uid}:{gid}: mkdir gives {expected}, the daemon {got}; "
+              f"{upper[:3]} {lower[:3]}")
+
+
 def may_list(path):
     """Names, and what they are."""
     os.stat(f"{path}/.")
@@ -255,6 +267,7 @@ for case in range(CASES):
     compare_by_lot(case)
     if case % 4 == 0:
         compare_watching(case)
+        compare_missing_directories(case)
 print(OUTCOMES, file=sys.stderr)
 if CASES >= 150 and len(OUTCOMES) < 7:  # fewer lots may miss a sort
     print(f"not all sorts of outcomes: {OUTCOMES}")

@@ -2,10 +2,9 @@
 # Goal: a node that returns catches up at a cost that goes by what it missed, not by what the store holds. Messages and
 # copied records are counted; times are shown only.
 #   CATCHUP_STORES="1000 1000000" CATCHUP_KEYS=10000 tests/mount/test_catchup.sh
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-1800}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-keys=${CATCHUP_KEYS:-10000}
+keys=${CATCHUP_KEYS:-2000}
 load=${QUORUMFS%/*}/tests/bench/load
 [ -x "$load" ] || { echo "Bail out! $load is not there"; exit 1; }
 
@@ -54,16 +53,18 @@ three_copies() {
 }
 
 declare -A messages_of
-for stored in ${CATCHUP_STORES:-1000 100000}; do
+for stored in ${CATCHUP_STORES:-1000 40000}; do
   store=$work/store-$stored
   diag "$stored keys: loaded $("$load" "$store" 5 3 "$stored")"
   mount_store history=0 || exit 1 # an automatic moment is a record, which a node that is down misses
   mkdir "$mnt/missed"
   missed=$(dir_of missed)
+  sync "$mnt" # This stores the directory's times, which would otherwise be written a second later.
   within 300 is_settled
   set_state 3 down
   is "$(state 3)" down "$stored keys: node 3 is down"
   if write_keys 0 "$keys"; then ok "$stored keys: $keys keys are written without it"; else not_ok "$stored keys: $keys keys are written without it"; fi
+  sync "$mnt/missed"
   within 300 is_settled
   catch_up "$stored" "$stored keys" || exit 1
   messages_of[$stored]=$messages

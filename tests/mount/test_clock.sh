@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Goal: whatever the wall clock does, while running and between mounts, timestamps are unique and increase, nothing is
 # lost, and explicit timestamps from the far future poison nothing. The clock is tests/lib/clockjump.c.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-400}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 preload clockjump.so QFS_CLOCK="$work/clock"
@@ -62,18 +61,22 @@ writer() {
   local m=0
   while [ ! -e "$stop" ]; do
     m=$((m + 1))
-    { echo "$m" >"$mnt/writer$1" && echo "$m" >"$work/acked$1"; } || touch "$work/failed"
+    { echo "$m" >"$mnt/writer$1" && echo "$m" >>"$work/acked$1"; } || touch "$work/failed"
   done
 }
+acknowledged() { wc -l <"$work/acked$1"; }
+both_reached() { [ "$(acknowledged 1)" -ge "$1" ] && [ "$(acknowledged 2)" -ge "$2" ]; }
+touch "$work"/acked{1,2}
 for w in 1 2; do writer "$w" & writers[w]=$!; done
 for seconds in 3600 -3600 86400 -86400 0 5 -5 1 -1 700000000 0; do
   clock "$seconds"
-  sleep 0.3
+  within 60 both_reached $(($(acknowledged 1) + some)) $(($(acknowledged 2) + some)) ||
+    not_ok "the writers make progress with the clock at $seconds"
 done
 touch "$stop"
 wait "${writers[@]}"
 passes "no write failed while the clock jumped" test ! -e "$work/failed"
-is "$(cat "$mnt/writer1") $(cat "$mnt/writer2")" "$(cat "$work/acked1") $(cat "$work/acked2")" "and the last of each is there"
+is "$(cat "$mnt/writer1") $(cat "$mnt/writer2")" "$(tail -1 "$work/acked1") $(tail -1 "$work/acked2")" "and the last of each is there"
 
 # Between mounts, after a kill and after an orderly end.
 for seconds in -86400 86400 -7200; do
@@ -101,7 +104,8 @@ if has_nodes "deletes while a node is down"; then
   set_state 2 up
   within 60 is_up 2
   clock 0
-  "$QUORUMFS" gc "$mnt" >/dev/null
+  # The command fails while data is still moving back to node 2.
+  passes "the deletes are collected when node 2 is back" within 60 "$QUORUMFS" gc "$mnt"
   is "$(find "$mnt" -name 'k0001??' | wc -l)" 0 "none of the deleted keys is back"
 fi
 

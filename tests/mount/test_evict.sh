@@ -2,8 +2,10 @@
 # Goal: nodes that are lost for good are given up by command: what waited for them goes on, and whoever was given up
 # returns empty, whatever its files say.
 . "$(dirname "$0")/../lib/tap.sh"
-request_timeout_ms=30000
+# During the first mount, node 5 must stay slow without being given up, however long the writes take.
+request_timeout_ms=600000
 mount_store faults || exit 1
+request_timeout_ms=30000
 keys=60
 
 # How many keys read as one of the texts, are refused, or read as anything else.
@@ -30,7 +32,7 @@ fails_with 1 "Device or resource busy" "nor through its file" bash -c "echo evic
 is "$(state 2)" up "it stays up"
 
 # Two of five directories lost at once, with writes that are not settled, as another node is slow to get them.
-echo 10000 >"$mnt/.quorumfs/nodes/5/delay"
+echo 600000 >"$mnt/.quorumfs/nodes/5/delay"
 passes "all keys are written again" write_all second
 kill_daemon
 rm -rf "$store/node-1" "$store/node-2"
@@ -96,7 +98,7 @@ is "$(state 5)" down "it stays down"
 for i in 1 2 3 4 5; do set_state "$i" up; done
 for i in 1 2 3 4 5; do within 60 is_up "$i"; done
 passes "keys are written once more" write_all fourth
-head -c 300000 /dev/urandom >"$work/big"
+random_bytes 300000 >"$work/big"
 big_all() {
   local i
   for ((i = 0; i < 30; i++)); do cp "$work/big" "$mnt/new$i" && mv "$mnt/new$i" "$mnt/big$i" || return 1; done
@@ -108,6 +110,7 @@ rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
 fails_with 1 "Host is down" "nothing is read" cat "$mnt/key1"
 has "$(cat "$mnt/.quorumfs/status")" "3 replicas of each key, 2 acknowledge a write" "status knows the store's numbers all the same"
+day_before=$(date +%F)
 for i in 1 2 3; do passes "node $i is evicted" "$QUORUMFS" nodes "$mnt" "$i" evict; done
 fails_with 1 "Host is down" "two of five are no majority for writes" bash -c "echo x >'$mnt/key1'"
 for i in 1 2 3; do set_state "$i" up; done
@@ -138,7 +141,8 @@ done
 is "$wrong" 0 "every key that is left has its value"
 output=$("$QUORUMFS" status "$mnt")
 is $? 1 "with all nodes up status still tells that data may be lost"
-has "$output" "files may be missing or old since $(date +%F), when nodes 1, 2 and 3 were given up" "since when, and with whom"
+# The date may have changed during the test.
+has "${output//$day_before/$(date +%F)}" "files may be missing or old since $(date +%F), when nodes 1, 2 and 3 were given up" "since when, and with whom"
 passes "few are lost: $absent of $keys, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
 lost_told() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: its value was only at evicted nodes' "$work/log"; }
 passes "values whose data is lost are removed, counted and named in the log" within 60 lost_told

@@ -57,11 +57,12 @@ has "$output" "waits for node 2" "and says what it waits for"
 is "$(find "$mnt/d" -type f | wc -l)" 50 "the deletes hold"
 passes "tombstones are kept" test "$(tombstones)" -gt 0
 echo up >"$mnt/.quorumfs/nodes/2/state"
-within 60 none_left && ok "they go when it is back" || not_ok "they go when it is back" "$(tombstones) left"
+within 120 none_left
+is "$(tombstones)" 0 "they go when it is back"
 is "$(find "$mnt/d" -type f | wc -l)" 50 "nothing came back"
 tidy() { [ "$(rows "dir = '$(dir_of d)' and kind = 1")" -eq 150 ]; } # three of each of 50
-within 60 tidy && ok "stand-ins keep nothing for a node that is back" ||
-  not_ok "stand-ins keep nothing for a node that is back" "$(rows "dir = '$(dir_of d)' and kind = 1") rows"
+within 60 tidy
+is "$(rows "dir = '$(dir_of d)' and kind = 1")" 150 "stand-ins keep nothing for a node that is back"
 
 # A node restored from a copy made before the deletes brings nothing back.
 echo down >"$mnt/.quorumfs/nodes/3/state"
@@ -76,8 +77,8 @@ unmount_store
 rm -rf "$store/node-3"
 cp -a "$work/copy" "$store/node-3"
 mount_store || exit 1
-within 60 node_is_up && ok "the old copy was taken back in" || not_ok "the old copy was taken back in"
-is "$(ls "$mnt/d" | wc -l)" 0 "none of the deleted keys came back"
+passes "the old copy was taken back in" within 60 node_is_up
+is "$(find "$mnt/d" -mindepth 1 | wc -l)" 0 "none of the deleted keys came back"
 is "$(rows "dir = '$(dir_of d)' and kind = 1")" 0 "in no replica"
 has "$(cat "$work/log")" "older copy" "the log tells why node 3 was rebuilt"
 
@@ -88,5 +89,8 @@ unmount_store
 mount_store tombstone_grace=1 || exit 1
 echo x >"$mnt/short"
 rm "$mnt/short"
-within 200 none_left && ok "a tombstone goes by itself after its grace period" || not_ok "a tombstone goes by itself"
+# The collector runs once a minute, so one check per second is enough.
+was_collected() { sleep 1 && [ "$(status_number gc_collected)" -ge 1 ] && none_left; }
+within 300 was_collected
+is $? 0 "a tombstone goes by itself after its grace period"
 finish

@@ -40,11 +40,15 @@ coproc HOLDER { hold_device "$daemon"; }
 # shellcheck disable=SC2154
 holder=$HOLDER_PID
 read -r line <&"${HOLDER[0]}"
-is "$line" held "another process holds the daemon's device"
+if ! is_root && [ "$line" = "failed: Operation not permitted" ]; then
+  skip "another process holds the daemon's device" "needs root" # The kernel may restrict ptrace.
+else
+  is "$line" held "another process holds the daemon's device"
+fi
 guard=$(watcher "$daemon")
 kill -9 "$daemon"
-within 60 gone && ok "who uses the mount is told at once" || not_ok "who uses the mount is told at once"
-within 60 ended "$guard" && ok "the watcher has ended" || not_ok "the watcher has ended"
+passes "who uses the mount is told at once" within 60 gone
+passes "the watcher has ended" within 60 ended "$guard"
 passes "umount works" limited 60 "$QUORUMFS" umount "$mnt"
 mount_store || exit 1
 
@@ -53,20 +57,25 @@ wait "$holder" 2>/dev/null
 
 # Names are created, renamed and removed by the kernel's and by the command line's way while the daemon is killed;
 # in every other round the watcher first, so that mount and umount have to free the mount.
-churn_files() { while [ ! -e "$work/stop" ]; do echo x >"$mnt/$1" && mv "$mnt/$1" "$mnt/$1-moved" && rm "$mnt/$1-moved"; done; }
-churn_commands() { while [ ! -e "$work/stop" ]; do "$QUORUMFS" put "$mnt/$1" x && "$QUORUMFS" delete "$mnt/$1"; done; }
+churn_files() { echo x >"$mnt/$1" && mv "$mnt/$1" "$mnt/$1-moved" && rm "$mnt/$1-moved"; }
+churn_commands() { "$QUORUMFS" put "$mnt/$1" x && "$QUORUMFS" delete "$mnt/$1"; }
+# Runs the command until the round ends, and appends a line to $work/cycles each time it succeeds.
+repeat() { while [ ! -e "$work/stop" ]; do "$@" && echo >>"$work/cycles"; done; }
+has_cycles() { [ "$(wc -l <"$work/cycles")" -ge "$1" ]; }
 hung=0
 for ((round = 1; round <= ${KILL_ROUNDS:-10}; round++)); do
   rm -f "$work/stop"
+  : >"$work/cycles"
   loops=()
   for name in a b; do
-    churn_files "$name" >/dev/null 2>&1 &
+    repeat churn_files "$name" >/dev/null 2>&1 &
     loops+=($!)
-    churn_commands "$name-put" >/dev/null 2>&1 &
+    repeat churn_commands "$name-put" >/dev/null 2>&1 &
     loops+=($!)
   done
+  within 60 has_watcher || not_ok "round $round: the daemon has a watcher"
   guard=$(watcher "$daemon")
-  sleep "0.$((RANDOM % 5 + 3))"
+  within 60 has_cycles $((10 + RANDOM % 30)) || not_ok "round $round: the names change before the kill"
   [ $((round % 2)) -eq 0 ] || kill -9 "$guard" 2>/dev/null
   kill -9 "$daemon"
   touch "$work/stop"

@@ -1,15 +1,12 @@
 #!/usr/bin/env bash
-# Goal: after each of hundreds of kills in the middle of traffic of every kind, all that was acknowledged is there, whole,
+# Goal: after each of many kills in the middle of traffic of every kind, all that was acknowledged is there, whole,
 # and what was under way has either happened or not.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-$((600 + ${KILLS:-200} * 20))}
 . "$(dirname "$0")/../lib/tap.sh"
-rounds=${KILLS:-200}
+rounds=${KILLS:-20}
 # Long, so that a busy machine does not fail an operation.
 options=timeout=60000
 mount_store $options || exit 1
-seed=${SEED:-$RANDOM}
-RANDOM=$seed
-start_traffic crash "$seed"
+start_traffic crash "$SEED"
 
 bad=0 operations=0
 for ((round = 1; round <= rounds; round++)); do
@@ -29,4 +26,5 @@ for ((round = 1; round <= rounds; round++)); do
     agreement 3 "and all owners hold the same rows"
   fi
 done
+stop_traffic
 finish

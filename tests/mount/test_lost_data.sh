@@ -7,7 +7,7 @@ export keys=100
 mount_store nodes=3 || exit 1
 
 passes "keys are written" write_all first
-head -c 3M /dev/urandom >"$work/big"
+random_bytes 3M >"$work/big"
 mkdir -p "$mnt/films/old"
 big=films/old/big
 cp "$work/big" "$mnt/$big"
@@ -20,12 +20,16 @@ diag "$big is at nodes $owners"
 block=$(sql "$first" "select data >> 17 from chunk where typeof(data) = 'integer' order by idx, version desc limit 1")
 passes "its chunks are in a file of their own" test -n "$block"
 dd if=/dev/zero of="$store/node-$first/replica.db-data" bs=64K seek="$block" count=1 conv=notrunc status=none
+pause_daemon # A running node could create new files before rm removes its directory.
 rm -r "$store/node-$second"
+kill -CONT "$daemon"
 
 passes "every other file is read at once" read_all first
 all_up() { is_up 1 && is_up 2 && is_up 3; }
 was_rebuilt() { [ "$(status_number replicas_rebuilt)" -ge 1 ] && all_up; }
-passes "the lost disk is filled again" within 60 was_rebuilt
+# An idle node notices the loss only after one request timeout.
+within 180 was_rebuilt
+is $? 0 "the lost disk is filled again"
 fails_with 1 "Input/output error" "the damaged file tells an error" cat "$mnt/$big"
 fails_with 2 '{"code": "io-error", ' "which has a code for scripts" "$QUORUMFS" get --json "$mnt/$big"
 passes "every other file is read" read_all first
@@ -59,7 +63,7 @@ passes "then all is well" within 60 is_healthy
 # Many files at once: each can be named, and goes from the list with what it lacks.
 films=30
 mkdir "$mnt/many"
-passes "more long files are written" bash -c "for i in {1..$films}; do head -c 300000 /dev/urandom >'$mnt/many/film'\$i || exit 1; done"
+passes "more long files are written" bash -c "for i in {1..$films}; do random_bytes 300000 >'$mnt/many/film'\$i || exit 1; done"
 within 60 is_settled
 for i in 1 2 3; do
   data=$store/node-$i/replica.db-data
@@ -67,7 +71,7 @@ for i in 1 2 3; do
 done
 has "$("$QUORUMFS" scrub "$mnt")" "and $((films - 3)) more" "a scrub finds all copies of them damaged"
 lost_names() { "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'; }
-is "$(lost_names)" "$(cd "$mnt" && LC_ALL=C ls -d many/* | LC_ALL=C sort | xargs)" "status --json names all"
+is "$(lost_names)" "$(cd "$mnt" && printf '%s\n' many/* | LC_ALL=C sort | xargs)" "status --json names all"
 is "$(grep -c 'many/film[0-9]*: no good copy' "$work/log")" "$films" "and the log each once"
 mkdir "$mnt/.quorumfs/snapshots/damaged" # it keeps the damaged rows, as an automatic moment would
 passes "most are deleted" bash -c "rm '$mnt'/many/film?*[0-9]"

@@ -41,13 +41,14 @@ is "$(grep -c 'a directory was lost, and something in it was not' "$work/log")" 
 is "$(reached)" "$(stored)" "every file that is left can be reached"
 passes "most are: $(reached | wc -l) of $((dirs - 3))" test "$(reached | wc -l)" -gt $((dirs / 2))
 is "$(find "$mnt" -name .quorumfs -prune -o -type f -exec cat {} + | grep -vc '^text [0-9]*$')" 0 "and read"
-is "$(ls "$mnt/lost+found" | grep -xc '[0-9]*')" "$made" "what is in directories whose names were lost is in lost+found"
+is "$(find "$mnt/lost+found" -mindepth 1 -maxdepth 1 -printf '%f\n' | grep -xc '[0-9]*')" "$made" "what is in directories whose names were lost is in lost+found"
 is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -print)" "" "directories have mode 0755"
 is "$(ls -d "$mnt/top0" "$mnt/top1" "$mnt/top2" 2>/dev/null)" "" "what was deleted stays so"
 
 # A directory that is lost without an eviction: by repair.
-make_other() { mkdir "$mnt/other" && echo there >"$mnt/other/file" && chown 12:34 "$mnt/other/file"; }
+make_other() { mkdir "$mnt/other" && echo there >"$mnt/other/file"; }
 passes "a directory and a file are made" make_other
+! is_root || chown 12:34 "$mnt/other/file"
 within 60 is_settled
 number=$(stat -c %i "$mnt/other")
 unmount_store
@@ -56,7 +57,10 @@ mount_store || exit 1
 fails_with 1 "No such file" "it is not there" cat "$mnt/other/file"
 passes "repair" "$QUORUMFS" repair "$mnt"
 is "$(cat "$mnt/lost+found/$number/file")" there "then it is in lost+found, under the number that it had"
-is "$(stat -c '%a %u %g' "$mnt/lost+found/$number")" "755 12 34" "its owner is that of the file in it"
+is "$(stat -c %a "$mnt/lost+found/$number")" 755 "its mode is 0755"
+if needs_root "its owner is that of the file in it"; then
+  is "$(stat -c '%u %g' "$mnt/lost+found/$number")" "12 34" "its owner is that of the file in it"
+fi
 is "$(made_anew)" 1 "one directory was made anew"
 
 passes "all is deleted" bash -c "rm -r '$mnt'/*"

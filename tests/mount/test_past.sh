@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
-mount_store history_step=500,allow_other || exit 1
+mount_store "history_step=500${allow_other:+,allow_other}" || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 count_moments() { ls "$at" | wc -l; }
 newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
@@ -34,7 +34,7 @@ mv "$mnt/dir" "$mnt/moved" && rm -r "$mnt/symlink" "$mnt/fifo" "$mnt/moved/below
 echo new >"$mnt/new"
 mkdir "$snapshots/second"
 unmount_store
-mount_store history_step=500,allow_other || exit 1
+mount_store "history_step=500${allow_other:+,allow_other}" || exit 1
 is "$(describe "$snapshots/first")" "$before" "and keeps them through changes and an unmount"
 passes "a long value has its old bytes" cmp "$snapshots/first/link" "$work/long"
 tar --xattrs --acls -C "$snapshots/first" -cf "$work/again.tar" .

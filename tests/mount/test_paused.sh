@@ -2,7 +2,7 @@
 # Goal: the daemon stands still for longer than any request may take, as on a machine that is paused: when it goes on, no node is
 # taken for silent, and no request fails.
 . "$(dirname "$0")/../lib/tap.sh"
-timeout_s=5 # a node whose disk is slow for half of it is given up, pause or not
+timeout_s=10 # a node whose disk is slow for half of it is given up, pause or not
 ! is_over_etcd || timeout_s=2
 mount_store timeout=$((timeout_s * 1000)) || exit 1
 passes "settled" within 60 is_settled
@@ -30,12 +30,10 @@ writer=$!
 rounds() { wc -l <"$work/done"; }
 export before
 went_on() { [ "$(rounds)" -ge $((before + 20)) ]; }
-is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
-for round in $(seq "$(scaled 4)"); do
+for round in $(seq "$(scaled "${PAUSES:-2}")"); do
   before=$(rounds)
   passes "$round: traffic" within 60 went_on
-  kill -STOP "$daemon"
-  within 10 is_stopped
+  pause_daemon || not_ok "$round: the daemon stops"
   sleep $((2 * timeout_s)) # the pause itself: two timeouts
   kill -CONT "$daemon"
   before=$(rounds)

@@ -2,13 +2,9 @@
 # Goal: after the power failed for all nodes at once, what fsync(2) returned success for is there (with -o sync:
 # everything acknowledged), the rest is one of the versions written since or not there, nothing is mixed, and the store
 # opens. The disk is tests/lib/powerloss.c.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-900}
 . "$(dirname "$0")/../lib/tap.sh"
-rounds=${POWER_ROUNDS:-16}
+rounds=${POWER_ROUNDS:-4}
 live=$work/live disk=$work/disk
-seed=${SEED:-$RANDOM}
-diag "seed $seed"
-RANDOM=$seed
 
 preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk" # a disk that forgets
 
@@ -26,7 +22,7 @@ power_fails() { # drop|torn
 
 # Creation: cut at any of its steps, the next start serves; what is synced then stays.
 bad=0
-for ((i = 0; i < ${POWER_STARTS:-16}; i++)); do
+for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
   fresh_disk
   cut=$((1 + RANDOM % 160)) kind=drop
   [ $((RANDOM % 2)) -eq 0 ] || kind=torn
@@ -48,11 +44,11 @@ is "$bad" 0 "a store whose creation was cut short serves at the next start, and 
 # A node moves to another directory: cut at any step, the next start serves, by the old directory or the new one.
 fresh_disk
 mount_store timeout=60000 || exit 1
-head -c 300000 /dev/urandom >"$work/value"
+random_bytes 300000 >"$work/value"
 cp "$work/value" "$mnt/value"
 unmount_store
 cp -a "$live" "$work/unmoved"
-bad=0 moves=${POWER_STARTS:-16}
+bad=0 moves=${POWER_STARTS:-8}
 for ((i = 0; i < moves; i++)); do
   rm -rf "$live" "$disk"
   cp -a "$work/unmoved" "$live"

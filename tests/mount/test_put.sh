@@ -2,7 +2,7 @@
 # Goal: what `quorumfs put` makes has the owner, the mode and the access lists of what `>` makes there.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store allow_other || exit 1
+mount_store "$allow_other" || exit 1
 
 look() { (cd "$1" && find . -exec stat -c '%n %A %u %g' {} + -exec getfacl -p {} + | sort); }
 
@@ -91,7 +91,7 @@ if mount -t tmpfs none "$mnt/d" 2>/dev/null; then
   is "$(cat "$mnt/d/key" "$mnt/file")" "below
 below" "and what is below it, too"
   passes "there it is reached again" "$QUORUMFS" put "$mnt/d/key" x
-else
+elif needs_root "filesystems inside the store"; then
   skip "filesystems inside the store" "needs the right to mount a tmpfs"
 fi
 mkdir "$mnt/aimed-at" && ln -s "$mnt/aimed-at" "$work/shortcut"

@@ -1,32 +1,29 @@
 #!/usr/bin/env bash
 # Goal: whatever happens to the redo log of one node (storage/log/redo.h), while the daemon runs or after it was killed, all
 # that was acknowledged is there, nothing older comes back, and all owners agree.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-120}
 . "$(dirname "$0")/../lib/tap.sh"
 options=timeout=60000
-seed=${SEED:-$RANDOM}
-RANDOM=$seed
 mount_store $options || exit 1
-start_traffic crash "$seed"
+start_traffic crash "$SEED"
 
 redo_of() { echo "$store/node-$1/replica.db-redo"; }
 # Other bytes at some place of what is there.
-flip() { # FILE
+flip() { # FILE PLACE
   local size
   size=$(stat -c %s "$1" 2>/dev/null || echo 0)
-  [ "$size" -eq 0 ] || head -c 3 /dev/urandom | dd of="$1" bs=1 seek=$((RANDOM * 32768 % size)) conv=notrunc 2>/dev/null
+  [ "$size" -eq 0 ] || random_bytes 3 | dd of="$1" bs=1 seek=$(($2 % size)) conv=notrunc 2>/dev/null
 }
 damage() { # HOW NODE: of its log
-  local file
+  local file place=$((RANDOM * 32768))
   file=$(redo_of "$2")
   case $1 in
-  flipped) flip "$file" ;;
-  cut) [ ! -s "$file" ] || truncate -s $((RANDOM * 32768 % $(stat -c %s "$file"))) "$file" ;;
+  flipped) flip "$file" "$place" ;;
+  cut) [ ! -s "$file" ] || truncate -s $((place % $(stat -c %s "$file"))) "$file" ;;
   deleted) rm -f "$file" ;;
   another-nodes) cp --sparse=always "$(redo_of $((1 + $2 % 5)))" "$file" 2>/dev/null || : ;;
   older) [ ! -e "$work/older" ] || cp --sparse=always "$work/older" "$file" ;;
   a-directory) rm -f "$file" && mkdir "$file" && echo foreign >"$file/foreign" ;;
-  garbage) head -c 10000000 /dev/urandom >"$file" ;;
+  garbage) random_bytes 10000000 >"$file" ;;
   longer) for file in "$store"/node-*/replica.db-redo; do truncate -s 300G "$file"; done ;; # of all: nothing is lost
   esac
 }
@@ -54,4 +51,5 @@ for how in longer garbage flipped cut deleted another-nodes older a-directory; d
 for how in flipped deleted; do round $how running; done
 within 60 is_settled
 agreement 3 "all owners hold the same rows"
+stop_traffic
 finish

@@ -64,7 +64,7 @@ for nodes in "1 2" "3 1 5" "1 2 3 4 5"; do
   mount_store || exit 1
   serves_all "directories of $nodes exchanged at rest"
   read -ra back < <(printf '%s\n' "${some[@]}" | tac | xargs)
-  kill -STOP "$daemon" # a node that looks between two moves finds no directory, and makes a new one
+  pause_daemon # a node that looks between two moves finds no directory, and makes a new one
   rotate "${back[@]}"
   kill -CONT "$daemon"
   all=$((all + ${#some[@]}))
@@ -95,7 +95,7 @@ if mount --bind "$store/node-3" "$store/node-4" 2>/dev/null; then
   within 60 is_settled
   unmount_store
 else
-  skip "one directory at the places of two nodes" "needs the right to mount"
+  skip "one directory at the places of two nodes" "needs root"
 fi
 
 cp "$store/store.conf" "$work/store.conf"
@@ -114,7 +114,8 @@ replace_4() { # DIRECTORY WHAT: by another node's replica
   within 60 is_settled
   unmount_store
 }
-(store=$work/empty && mount_store && unmount_store) || not_ok "an empty store"
+store=$work/empty mount_store || exit 1
+unmount_store
 held=$(records "$store/node-5/replica.db")
 passes "node 5 holds keys" test "$held" -gt 0
 replace_4 "$store/node-5" "the replica of node 5"

@@ -11,7 +11,7 @@ echo deep >"$mnt/d/e/f/k"
 echo dash >"$mnt/d/e-"
 ln -s ../colour "$mnt/d/link"
 mkfifo "$mnt/fifo"
-head -c 3000000 /dev/urandom >"$mnt/large"
+random_bytes 3000000 >"$mnt/large"
 truncate -s 200000 "$mnt/sparse"
 printf 'x' | dd of="$mnt/sparse" bs=1 seek=199999 conv=notrunc status=none
 for i in $(seq 1500); do echo "$i" >"$mnt/d/n$i"; done
@@ -90,7 +90,7 @@ mv "$mnt/large" "$mnt/renamed"
 within 60 is_settled
 results=$(for i in 1 2 3 4 5; do
   [ -e "$(view "$i")/renamed" ] || continue
-  if cmp "$mnt/renamed" "$(view "$i")/renamed" 2>/dev/null; then echo whole; else cat "$(view "$i")/renamed" 2>&1 >/dev/null | grep -o 'No data available'; fi
+  if cmp "$mnt/renamed" "$(view "$i")/renamed" 2>/dev/null; then echo whole; else { cat "$(view "$i")/renamed" >/dev/null; } 2>&1 | grep -o 'No data available'; fi
 done | sort | uniq -c | awk '{ n += $1 } END { print n }')
 is "$results" 3 "a renamed value is whole, or its replica says that it has no data"
 unmount_store
@@ -100,7 +100,7 @@ store=$work/store3
 mount_store nodes=3,replicas=3 || exit 1
 cp -r "$top/fs" "$mnt/fs"
 ln -s a "$mnt/symlink"
-head -c 500000 /dev/urandom >"$mnt/big"
+random_bytes 500000 >"$mnt/big"
 mv "$mnt/big" "$mnt/fs/moved"
 rm "$mnt/fs/serve.c"
 within 60 is_settled
@@ -109,8 +109,8 @@ passes "and of a node and the mount" diff -r --no-dereference -x .quorumfs "$mnt
 set_state 2 down
 echo later >"$mnt/fs/later"
 is "$(diff -r --no-dereference "$(view 1)" "$(view 3)"; ls "$(view 1)/fs/later")" "$(view 1)/fs/later" "while one is away"
-is "$(ls -A "$mnt" | tr '\n' ' ')" "fs symlink " "the views are never listed"
-is "$(ls "$mnt/.quorumfs/nodes/1" | tr '\n' ' ')" "delay drop keys state " "but by name"
+is "$(ls -A -m "$mnt")" "fs, symlink" "the views are never listed"
+is "$(ls -m "$mnt/.quorumfs/nodes/1")" "delay, drop, keys, state" "but by name"
 
 # A damaged row is not shown as if it were good. Node 2 stays down: the repair after its return might mend the row first.
 echo precious >"$mnt/precious"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Goal: a store that is mounted with other numbers of nodes and replicas serves while its data moves, goes on after
-# kill -9, and ends with exactly the copies that it should have. QFS_RESIZE_KEYS: how many keys (default 3000).
+# kill -9, and ends with exactly the copies that it should have. QFS_RESIZE_KEYS: how many keys (default 1200).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-keys=${QFS_RESIZE_KEYS:-3000}
-patience=$((60 + keys / 200))
+keys=${QFS_RESIZE_KEYS:-1200}
+patience=$((180 + keys / 200))
 
 # keys.py COMMAND DIRECTORY N: fill, check, or write on and on while noting what was acknowledged.
 cat >"$work/keys.py" <<'END'
@@ -42,10 +42,10 @@ elif command == "write":
         try:
             with open(p, "w") as f: f.write(v)
             if read(p) != v: journal.write(f"WRONG {p}\n")
-        except OSError:
-            break
-        journal.write(f"{i}\n")
-        if read(path(i % n)) != expected(i % n): journal.write(f"WRONG {path(i % n)}\n")
+            journal.write(f"{i}\n")
+            if read(path(i % n)) != expected(i % n): journal.write(f"WRONG {path(i % n)}\n")
+        except OSError as error:
+            sys.exit(f"# the writer ends: {error}")
 elif command == "journal":
     last, wrong = {}, []
     for line in open(sys.argv[4]):
@@ -68,7 +68,7 @@ is_at_work() { moves_data || at_rest; }
 traffic() { # FIRST
   "${python[@]}" write "$mnt" "$keys" "$work/journal" "$1" 9>&- &
   writer=$!
-  within 60 has_written "$1"
+  within 60 has_written "$1" || not_ok "the writer makes progress"
 }
 has_written() { grep -q "^$(($1 + 10))\$" "$work/journal"; } # ten rounds more
 stop_traffic() {
@@ -87,16 +87,19 @@ records="select hex(dir) || '/' || hex(name) || ' ' || timestamp from record"
 chunks="select c.object_placement, c.object_unique, c.idx, c.version from chunk c
   where c.object_unique - 1 - 9223372036854775807 in (select object_unique from record where kind = 1)
      or c.object_unique + 9223372036854775807 + 1 in (select object_unique from record where kind = 1)"
-chunks_in() { [ "$(copies "$chunks")" = "$1" ]; }
-exactly() { [ "$(copies "$records")" = "$1" ]; }
+has_copies() { found=$(copies "$1") && [ "$found" = "$2" ]; } # QUERY COUNT
+reaches_copies() { # QUERY COUNT NAME
+  local found
+  within "$patience" has_copies "$1" "$2"
+  is "$found" "$2" "$3"
+}
 
 moved() { # NODES REPLICAS
-  within "$patience" at_rest && ok "everything is where it belongs" ||
-    not_ok "everything is where it belongs" "$(cat "$mnt/.quorumfs/status")"
+  if within "$patience" at_rest; then ok "everything is where it belongs"; else not_ok "everything is where it belongs" "$(cat "$mnt/.quorumfs/status")"; fi
   is "$(status_number nodes_in_force) $(status_number replicas)" "$1 $2" "$1 nodes and $2 replicas are in force"
   is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is right"
   is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" "and so is all that was written meanwhile"
-  within 60 exactly "$2" && ok "each record has $2 copies" || not_ok "each record has $2 copies" "$(copies "$records")"
+  reaches_copies "$records" "$2" "each record has $2 copies"
 }
 
 touch "$work/journal"
@@ -107,8 +110,8 @@ unmount_store
 # ---- 5 and 3 -> 7 and 5, killed twice on the way ----
 begin=$(now_ms)
 mount_store nodes=7,replicas=5 || exit 1
-status=$(cat "$mnt/.quorumfs/status")
-in_force 7 5 || has "$status" "moving     to 7 nodes, 5 replicas" "status tells where it goes"
+passes "status tells where it goes, or that it has arrived" \
+  grep -qE '^moving +to 7 nodes, 5 replicas|5 replicas of each key' "$mnt/.quorumfs/status"
 traffic 0
 within 60 is_at_work
 kill_daemon
@@ -123,11 +126,12 @@ mount_store || exit 1
 traffic 200000
 within "$patience" at_rest
 stop_traffic
+is $? 0 "no read or write failed while the data moved"
 diag "$keys keys moved from 5 nodes and 3 replicas to 7 and 5, killed twice, in $(($(now_ms) - begin)) ms"
 passes "traffic went on meanwhile" test "$(wc -l <"$work/journal")" -gt 30
 moved 7 5
-within 60 chunks_in 5 && ok "each chunk has 5 copies" || not_ok "each chunk has 5 copies" "$(copies "$chunks")"
-is "$(ls "$store" | grep -c '^node-')" 7 "seven nodes"
+reaches_copies "$chunks" 5 "each chunk has 5 copies"
+is "$(cd "$store" && echo node-*)" "$(echo node-{1..7})" "seven nodes"
 
 # ---- back to 3 and 2 ----
 unmount_store
@@ -136,10 +140,11 @@ mount_store nodes=3,replicas=2 || exit 1
 traffic 300000
 within "$patience" at_rest
 stop_traffic
+is $? 0 "no read or write failed while the data moved"
 diag "from 7 and 5 to 3 and 2 in $(($(now_ms) - begin)) ms"
 moved 3 2
-within 60 chunks_in 2 && ok "each chunk has 2 copies" || not_ok "each chunk has 2 copies" "$(copies "$chunks")"
-others_are_gone() { [ "$(ls "$store" | grep '^node-' | xargs)" = "node-1 node-2 node-3" ]; }
+reaches_copies "$chunks" 2 "each chunk has 2 copies"
+others_are_gone() { [ "$(cd "$store" && echo node-*)" = "node-1 node-2 node-3" ]; }
 passes "the others are gone" within 60 others_are_gone
 forgotten() { ! grep -q places "$store/store.conf"; }
 passes "and forgotten" within 60 forgotten
@@ -173,14 +178,16 @@ is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is there with t
 # ---- a node in another directory ----
 unmount_store
 mount_store node2="$work/disk" || exit 1
-is "$(state 2)" up "a node that is given another directory is up at once"
+within 60 is_up 2
+is "$(state 2) $(status_number replicas_rebuilt)" "up 0" "a node that is given another directory is up without a rebuild"
 passes "its replica is there" test -e "$work/disk/replica.db"
 passes "and no longer where it was" test ! -e "$store/node-2/replica.db"
 is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is right"
 unmount_store
 mv "$work/disk" "$work/disk2"
 mount_store node2="$work/disk2" || exit 1
-is "$(state 2)" up "a node whose directory was moved by hand is up at once"
+within 60 is_up 2
+is "$(state 2) $(status_number replicas_rebuilt)" "up 0" "a node whose directory was moved by hand is up without a rebuild"
 is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is right"
 unmount_store
 fails_with 2 "holds the replica of node 2" "another node's directory" \

@@ -19,6 +19,9 @@ is "$("$QUORUMFS" put "$k" late --timestamp 9)" "superseded by 10" "a delete is 
 fails_with 1 "No such file" "the deleted key stays away" cat "$k"
 is "$("$QUORUMFS" delete "$mnt/never" --timestamp 3)" applied "deleting an absent key succeeds"
 is "$("$QUORUMFS" put "$mnt/never" x --timestamp 2)" "superseded by 3" "and is remembered"
+is "$("$QUORUMFS" delete "$mnt/no/such/key" --timestamp 3)" applied "a delete below missing directories succeeds"
+passes "it creates no directory" test ! -e "$mnt/no"
+is "$("$QUORUMFS" put "$mnt/no/such/key" x --timestamp 2)" "superseded by 3" "it supersedes an older put"
 
 first=$("$QUORUMFS" put "$mnt/tie" aaa --timestamp 7)
 second=$("$QUORUMFS" put "$mnt/tie" bbb --timestamp 7)

@@ -51,7 +51,7 @@ def outcome(call, *args):
 
 
 def wait_until(condition):
-    """Waits for an effect that the documentation promises only "a moment later"."""
+    """Waits for an effect that the documentation allows to be delayed."""
     deadline = time.monotonic() + 120
     while not condition():
         assert time.monotonic() < deadline, "the condition did not come true"
@@ -146,7 +146,7 @@ def moved_back(a, b):
 
 @timing_case
 def moved_back_without_stat(a, b):
-    """a directory that the other host has moved can be renamed a moment later without a stat"""
+    """a directory that the other host has moved can soon be renamed without a stat"""
     results = []
 
     def is_not_stale():

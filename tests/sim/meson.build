@@ -14,16 +14,28 @@ sim = executable('sim',
   'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/judge.c',
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 
-# Every 20th seed runs on SQLite. Longer campaigns are run by hand: tests/sim/run.sh.
-test('survivable faults', sim, args: ['--tap', 'survivable', '--seeds', '4000'],
-  suite: 'full', protocol: 'tap', timeout: 1800, is_parallel: false)
-test('unlimited faults', sim, args: ['--tap', 'unlimited', '--unlimited', '--seeds', '1000', '--start', '100001'],
-  suite: 'full', protocol: 'tap', timeout: 900, is_parallel: false)
-test('the past', sim, args: ['--tap', 'past', '--past', '--seeds', '600', '--start', '200001'],
-  suite: 'full', protocol: 'tap', timeout: 900, is_parallel: false)
-test('mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
-  env: {'SIM': sim.full_path()}, suite: 'full', protocol: 'tap', timeout: 1800, is_parallel: false)
-test('directed', sim, args: ['--directed', '--tap', 'directed'], suite: 'full', protocol: 'tap', timeout: 120)
-test('hosts over etcd', sim, args: ['--scenario', '/etcd', '--tap', 'directed'], suite: 'full', protocol: 'tap', timeout: 900)
-test('same seed, same trace', sim, args: ['--tap', 'same'],
-  suite: 'full', protocol: 'tap', timeout: 120, is_parallel: false)
+# The tier and the arguments of each run. Every 20th seed runs on SQLite.
+sim_tests = {
+  'directed': ['default', ['--directed', '--tap', 'directed']],
+  'same-trace': ['default', ['--tap', 'same']],
+  'survivable-first': ['default', ['--tap', 'survivable', '--seeds', '40']],
+  'survivable-more': ['default', ['--tap', 'survivable', '--seeds', '210', '--start', '41']],
+  'survivable': ['full', ['--tap', 'survivable', '--seeds', '3750', '--start', '251']],
+  'unlimited': ['full', ['--tap', 'unlimited', '--unlimited', '--seeds', '1000', '--start', '100001']],
+  'past': ['full', ['--tap', 'past', '--past', '--seeds', '600', '--start', '200001']],
+  'etcd': ['full', ['--scenario', '/etcd', '--tap', 'directed']],
+}
+foreach name, entry : sim_tests
+  test('sim-' + name, sim, args: entry[1], suite: entry[0], protocol: 'tap', priority: 50,
+    timeout: 2 * hang_seconds)
+endforeach
+test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'},
+  suite: 'default', protocol: 'tap', timeout: hang_seconds)
+test('sim-mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
+  env: {'SIM': sim.full_path()}, suite: 'full', protocol: 'tap', priority: 50, timeout: 2 * hang_seconds)
+
+# The soak tier starts from the fresh seed in the environment.
+foreach name, options : {'survivable': [], 'unlimited': ['--unlimited'], 'past': ['--past']}
+  test('soak-sim-' + name, bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
+    args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, '--tap', name, '--seeds', '500', options])
+endforeach

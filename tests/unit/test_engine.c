@@ -9,7 +9,7 @@ static void assert_holds(Fixture *f, const char *key, const char *expected) {
   g_assert_cmpstr(value, ==, expected);
 }
 
-static QfsStatus delete (Fixture *f, const char *key) {
+static QfsStatus delete(Fixture *f, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);

@@ -245,8 +245,7 @@ typedef struct {
   pthread_cond_t cond;
   guint done;
 } Waiter;
-#define WAITER_INIT                                                                                \
-  { PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0 }
+#define WAITER_INIT {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0}
 
 static void count_done(QfsRequest *request, gpointer user_data) {
   Waiter *waiter = user_data;

@@ -98,7 +98,9 @@ static void ties_converge(Fixture *fixture, gconstpointer data) {
 /* A retry is answered as the same, and keeps the highest operation number. */
 static void same_version_raises_seq(Fixture *fixture, gconstpointer data) {
   QfsReplica *replica = fixture->replica;
-  const struct { guint64 seq, stored; } steps[] = {{5, 5}, {5, 5}, {9, 9}, {7, 9}};
+  const struct {
+    guint64 seq, stored;
+  } steps[] = {{5, 5}, {5, 5}, {9, 9}, {7, 9}};
 
   g_assert_cmpint(put_text(replica, "k", 3, 4, "blue"), ==, QFS_APPLY_APPLIED);
   for (guint i = 0; i < G_N_ELEMENTS(steps); i++) {

@@ -4,8 +4,8 @@
  */
 #pragma once
 
-#include "cluster/etcd/client/rpc.pb-c.h"
 #include "cluster/etcd/client/grpc.h"
+#include "cluster/etcd/client/rpc.pb-c.h"
 #include "cluster/etcd/protocol/txn.h"
 
 #define ETCD_METHOD(name) "/etcdserverpb." name

@@ -3,7 +3,7 @@
 #include "cluster/etcd/gc/disposal.h"
 #include "storage/broken.h"
 
-#define SECONDS(n) ((gint64)(n)*G_USEC_PER_SEC)
+#define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
 #define ROUNDS_PER_DELAY 4
 #define DISPOSALS_AT_ONCE 8
 #define DELAY_BY_COMMAND_S 3 /* several times what a pin needs */

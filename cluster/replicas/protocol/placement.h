@@ -9,7 +9,7 @@
 
 #include "storage/replica.h"
 
-#define QFS_NODE_BIT(node) (G_GUINT64_CONSTANT(1) << ((node)-1))
+#define QFS_NODE_BIT(node) (G_GUINT64_CONSTANT(1) << ((node) - 1))
 
 static inline guint qfs_set_size(QfsNodeSet set) {
   return (guint)__builtin_popcountll(set);
