@@ -316,6 +316,7 @@ END
 }
 
 # Writes "TEXT I" to each of $keys keys, key0 and so on; do they all read so?
+# shellcheck disable=SC2154 # The test sets `keys`.
 write_all() { # TEXT
   local i
   for ((i = 0; i < keys; i++)); do echo "$1 $i" >"$mnt/key$i" || return 1; done

@@ -170,7 +170,7 @@ rm "$a/long"
 
 # ---- a source that goes on changing ----
 follows() { # TARGET [ANOTHER_HOST, which shows its own times for directories that it saw change]
-  local round differs= seed=${SEED:-$RANDOM}
+  local round differs='' seed=$SEED
   for ((round = 0; round < ${COPY_ROUNDS:-4} && ${#differs} == 0; round++)); do
     differs=$(
       trees stir "$a" "$seed.$round"

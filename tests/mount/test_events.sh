@@ -148,6 +148,7 @@ for w in 1 2 3 4; do
     echo "$w $i" >>"$mnt/shared"
   done) &
 done
+# shellcheck disable=SC2046 # Each process ID is a word.
 wait $(jobs -p | grep -vxF -e "$all" -e "$daemon" -e "$watchdog")
 tail -c "+$((before + 1))" "$events" >"$work/parallel"
 is "$(grep -c 'put w[1-4]$' "$work/parallel") $(grep -c 'put shared$' "$work/parallel")" "200 200" \

@@ -3,34 +3,34 @@
 WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-300}
 . "$(dirname "$0")/../lib/tap.sh"
 
-disks=$work/disks
+disk_root=$work/disks
 nodes=
 for node in 1 2 3 4 5; do
-  mkdir -p "$disks/$node"
+  mkdir -p "$disk_root/$node"
   truncate -s 200M "$work/image$node"
-  if ! mkfs.ext4 -q "$work/image$node" || ! mount -o loop "$work/image$node" "$disks/$node" 2>"$work/why"; then
+  if ! mkfs.ext4 -q "$work/image$node" || ! mount -o loop "$work/image$node" "$disk_root/$node" 2>"$work/why"; then
     skip "disks that hang" "no loop device can be mounted here: $(head -1 "$work/why")"
     finish
   fi
-  mkdir "$disks/$node/qfs"
-  nodes+=${nodes:+,}node$node=$disks/$node/qfs/node
+  mkdir "$disk_root/$node/qfs"
+  nodes+=${nodes:+,}node$node=$disk_root/$node/qfs/node
 done
 
-hang() { local node; for node; do fsfreeze --freeze "$disks/$node" && echo "$node" >>"$work/frozen"; done; }
-answer() { local node; for node; do fsfreeze --unfreeze "$disks/$node"; done; }
+hang() { local node; for node; do fsfreeze --freeze "$disk_root/$node" && echo "$node" >>"$work/frozen"; done; }
+answer() { local node; for node; do fsfreeze --unfreeze "$disk_root/$node"; done; }
 # What hangs when the test ends must not keep whoever cleans up.
 thaw_and_exit() {
   local status=$?
-  for node in 1 2 3 4 5; do fsfreeze --unfreeze "$disks/$node" 2>/dev/null; done
+  for node in 1 2 3 4 5; do fsfreeze --unfreeze "$disk_root/$node" 2>/dev/null; done
   (exit "$status")
   on_exit
 }
 trap thaw_and_exit EXIT
 
-export log=$disks/2/qfs/log # who logs does not wait for that disk either
+export log=$disk_root/2/qfs/log # who logs does not wait for that disk either
 mount_store "$nodes,metrics=0,log=$log" || exit 1
 metrics_port=$(sed -n 's|^metrics .*:\([0-9]*\)/.*|\1|p' "$mnt/.quorumfs/status")
-for node in 1 2 3 4 5; do ln -s "$disks/$node/qfs/node" "$store/node-$node"; done # where the helpers look for replicas
+for node in 1 2 3 4 5; do ln -s "$disk_root/$node/qfs/node" "$store/node-$node"; done # where the helpers look for replicas
 wait_for_five() { within 60 all_up || diag "$(cat "$mnt/.quorumfs/status")"; }
 all_up() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
 
@@ -70,6 +70,7 @@ read_on & workers+=($!)
 
 counts() { cat "$work"/count[123] 2>/dev/null | tr '\n' ' '; }
 all_went_on() { # BEFORE: have both writers and who syncs got further, by some operations?
+  # shellcheck disable=SC2206,SC2207 # Each count is a word.
   local before=($1) now=($(counts)) i
   for i in 0 1 2; do [ "${now[i]:-0}" -ge $((${before[i]:-0} + 5)) ] || return 1; done
 }

@@ -34,6 +34,7 @@ over() { # NAME: all is well again
   passes "$1: settled" within 60 is_settled
 }
 
+# shellcheck disable=SC2034 # The functions of tap.sh use it.
 mnt=~/kv
 small_disk "$stores" 300m
 mkdir -p /backing /disk2

@@ -137,7 +137,7 @@ add_one() {
   done
 }
 echo 0 >"$mnt/counter"
-for i in 1 2 3 4; do (for j in 1 2 3 4 5; do add_one || echo "failed" >>"$work/failed"; done) & counters[i]=$!; done
+for i in 1 2 3 4; do (for _ in 1 2 3 4 5; do add_one || echo "failed" >>"$work/failed"; done) & counters[i]=$!; done
 wait "${counters[@]}"
 is "$(cat "$mnt/counter") $(cat "$work/failed" 2>/dev/null)" "20 " "four who count by compare-and-swap lose nothing"
 
@@ -175,9 +175,9 @@ words = {"status", "top", "gc", "scrub", "repair"}  # commands
 print(sorted(names(told) - known), sorted(word for word in known - words if f'"{word}"' not in program))
 END
 )" "[] []" "fs/doc/scripts.md has every member of status --json, and no other"
-missing=
+undocumented=
 while read -r code; do
-  sed 's/\\-/-/g' "$top/fs/quorumfs.1" | grep -qxF ".B $code" || missing+=" $code"
+  sed 's/\\-/-/g' "$top/fs/quorumfs.1" | grep -qxF ".B $code" || undocumented+=" $code"
 done < <(sed -n 's/^    \[CLI_CODE_[A-Z_]*\] = "\(.*\)",$/\1/p' "$top/fs/cli/cli_error.c")
-is "$missing" "" "the man page has every code"
+is "$undocumented" "" "the man page has every code"
 finish

@@ -69,9 +69,9 @@ unmount_store
 
 has_nodes "names of the directories of nodes" || finish
 store=$work/other
-disks=$work/$'donn\xe9es "gr\xc3\xbcn"'
-mkdir "$disks"
-mount_store "node1=$disks/1,node2=$disks/2,node3=$disks/3" || exit 1
+disk_root=$work/$'donn\xe9es "gr\xc3\xbcn"'
+mkdir "$disk_root"
+mount_store "node1=$disk_root/1,node2=$disk_root/2,node3=$disk_root/3" || exit 1
 echo blue >"$mnt/colour"
 within 60 is_settled
 unmount_store
@@ -85,7 +85,7 @@ finds_nodes() { # NAME
 }
 finds_nodes "directories whose names are not UTF-8"
 passes "store.conf is UTF-8" iconv -f UTF-8 -t UTF-8 "$store/store.conf"
-disks=$disks perl -pi -e 's/^(node(\d)=).*/$1$ENV{disks}\/$2/' "$store/store.conf"
+disk_root=$disk_root perl -pi -e 's/^(node(\d)=).*/$1$ENV{disk_root}\/$2/' "$store/store.conf"
 fails_with 1 "" "as older versions wrote it, it is not" iconv -f UTF-8 -t UTF-8 "$store/store.conf"
 finds_nodes "the store.conf of an older version"
 finish

@@ -86,7 +86,7 @@ upgrade() { # as dpkg replaces the files of a package, and tar those of a backup
   tar -C "$low" -cf - etc usr home/deep | tar --recursive-unlink --no-same-owner -xf -
 }
 versions() {
-  cd home/repo
+  cd home/repo || exit
   git checkout -q two && git checkout -q - && git checkout -q two && git gc -q && git fsck --strict >/dev/null && git status --porcelain
 }
 clear_all() {

@@ -113,11 +113,11 @@ while [ "$moves" -lt 8 ] && within 60 wrote_more && rename2 none "$mnt/busy$((mo
 touch "$work/stop"
 wait "$w1" "$w2"
 at=$mnt/busy$((moves % 2))
-missing=0
-while read -r name a b; do [ "$(cat "$at/$name")" = "$a $b" ] || missing=$((missing + 1)); done < <(cat "$work"/written.*)
+lost=0
+while read -r name a b; do [ "$(cat "$at/$name")" = "$a $b" ] || lost=$((lost + 1)); done < <(cat "$work"/written.*)
 is "$moves" 8 "a directory is moved beside writers in it"
 passes "which wrote" test "$(cat "$work"/written.* | wc -l)" -gt 20
-is "$missing" 0 "and everything they wrote is in it ($moves moves, $(cat "$work"/written.* | wc -l) files)"
+is "$lost" 0 "and everything they wrote is in it ($moves moves, $(cat "$work"/written.* | wc -l) files)"
 is "$(ls "$at" | wc -l)" "$(cat "$work"/written.* | wc -l)" "and nothing else"
 passes "under one name" not test -e "$mnt/busy$(((moves + 1) % 2))"
 

@@ -26,10 +26,10 @@ for key in colour d/e/f/k d/e- d/link fifo large sparse d/n77; do
   dir=
   case $key in */*) dir=$(dir_of "${key%/*}") ;; esac
   for i in 1 2 3 4 5; do
-    row=$(sql "$i" "select count(*) from record where dir = '$dir' and name = '${key##*/}'")
+    row_count=$(sql "$i" "select count(*) from record where dir = '$dir' and name = '${key##*/}'")
     seen=0
     stat "$(view "$i")/$key" >/dev/null 2>&1 && seen=1
-    [ "$row" = "$seen" ] || wrong+=" $i:$key"
+    [ "$row_count" = "$seen" ] || wrong+=" $i:$key"
   done
 done
 is "$wrong" "" "a key is there where the replica has it"

@@ -44,7 +44,7 @@ passes "mv over a value makes room" mv "$mnt/n1" "$mnt/n2"
 passes "for a put" "$QUORUMFS" put "$mnt/n4" "$(value 60000 | base64 -w0)"
 
 # By way of staged pieces.
-rm -r "$mnt"/*
+rm -r "${mnt:?}"/*
 value 3000000 >"$work/large"
 put() { "$QUORUMFS" put "$mnt/$1" - <"$2"; }
 passes "a large put" put large "$work/large"

@@ -121,7 +121,7 @@ for i in $(seq 15); do
 done
 END
 pids=()
-for p in 1 2 3 4; do
+for _ in 1 2 3 4; do
   bash "$work/cas.sh" "$mnt/shell" "$QUORUMFS" &
   pids+=($!)
 done
