@@ -37,11 +37,11 @@ build        libnghttp2-dev       has_library libnghttp2 1.52
 build        libprotobuf-c-dev    has_library libprotobuf-c 1.4
 build        protobuf-c-compiler  has_command protoc-c
 build        glib-networking      has_gio_tls
+default      acl                  has_command setfacl
 default      attr                 has_command getfattr
 default      jq                   has_command jq
 default      procps               has_command ps
 default      sqlite3              has_command sqlite3
-full         acl                  has_command setfacl
 full         bats                 has_command bats
 full         cpio                 has_command cpio
 full         fish                 has_command fish

@@ -34,8 +34,8 @@ class Result:
         self.excuses = []
         for line in self.stdout:
             self.read_line(line, may_skip)
-        if entry["result"] not in ("OK", "SKIP", "EXPECTEDFAIL", "FAIL") or (
-                entry["result"] == "FAIL" and not self.failures):
+        is_explained = self.failures and entry["result"] in ("FAIL", "ERROR")
+        if entry["result"] not in ("OK", "SKIP", "EXPECTEDFAIL") and not is_explained:
             self.failures.append(f"the program ended with {entry['result']}")
         elif not (self.passed or self.failures or self.skips):
             self.failures.append("the program reported no test point")

@@ -21,7 +21,8 @@ truncate -s 10M "$mnt/sparse" && echo end >>"$mnt/sparse"
 echo same >"$mnt/unchanged"
 echo odd >"$mnt/dir/"$'\001\001odd\377\n'
 echo long >"$mnt/dir/$(printf '%0255d' 0)"
-setfattr -n user.taste -v sweet "$mnt/short" && setfacl -m u:nobody:r "$mnt/short" && chown 12:34 "$mnt/dir/long"
+setfattr -n user.taste -v sweet "$mnt/short" && setfacl -m u:nobody:r "$mnt/short"
+if needs_root "a snapshot keeps another user's ownership"; then chown 12:34 "$mnt/dir/long"; fi
 echo full >"$mnt/emptied" && : >"$mnt/emptied" && : >"$mnt/dir/below/empty"
 passes "mkdir makes a snapshot" mkdir "$snapshots/first"
 before=$(describe "$mnt")
@@ -57,9 +58,12 @@ passes "also where nothing has changed" cp "$snapshots/first/unchanged" "$mnt/un
 # --- read-only, and not for others ---
 for command in "echo x >short" "echo x >>short" "touch made" "rm short" "mkdir made" "rmdir dir/below" "mv short other" \
   "chmod 0 short" "setfattr -n user.a -v b short" "ln short other" "ln -s short other" "truncate -s 0 short" \
-  "mv $mnt/new ." "mv ../first ../third" "mkdir ../../at/now" "touch ../file"; do
+  "mv $mnt/new ." "mv ../first ../third" "touch ../file"; do
   fails_with 1 "Read-only file system" "refused: ${command/$mnt/kv}" bash -c "cd $snapshots/first && $command"
 done
+# This directory has no write permission, so the kernel itself refuses everyone but root.
+if is_root; then refusal="Read-only file system"; else refusal="Permission denied"; fi
+fails_with 1 "$refusal" "refused: mkdir at/now" mkdir "$at/now"
 fails_with 1 "cross-device" "a past file gets no living name" ln "$snapshots/first/short" "$mnt/other"
 fails_with 1 "File exists" "a snapshot's name is given once" mkdir "$snapshots/first"
 if [ -n "${IN_NAMESPACE-}" ]; then

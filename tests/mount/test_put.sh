@@ -52,8 +52,10 @@ setfacl -m u:1234:r "$mnt/mine"
 before=$(getfacl -p "$mnt/mine")
 "$QUORUMFS" put "$mnt/mine" z >/dev/null
 is "$(getfacl -p "$mnt/mine")" "$before" "and its access list"
-setpriv --regid 1234 --clear-groups "$QUORUMFS" put "$mnt/group" x >/dev/null
-is "$(stat -c '%u %g' "$mnt/group")" "0 1234" "it belongs to the caller's group"
+if needs_root "it belongs to the caller's group"; then
+  setpriv --regid 1234 --clear-groups "$QUORUMFS" put "$mnt/group" x >/dev/null
+  is "$(stat -c '%u %g' "$mnt/group")" "0 1234" "it belongs to the caller's group"
+fi
 fails_with 1 "Not a directory" "below a value there is no key" "$QUORUMFS" put "$mnt/mine/k" x
 
 # ---- symbolic links ----

@@ -34,7 +34,7 @@ static void elsewhere_is_the_same_mount(void) {
     mount_apart(dir, ends[1]);
   g_assert_cmpint(read(ends[0], &number, sizeof number), ==, sizeof number);
   if (number == 0) {
-    g_test_skip("no mount namespace here");
+    g_test_skip(geteuid() != 0 ? "needs root" : "no mount namespace here");
   } else {
     g_assert_cmpint(qfs_mount_elsewhere(number, "another store", &path), ==, 0);
     g_assert_null(path);
