@@ -94,7 +94,7 @@ mount_tests = {
   'semantics': {'tier': 'full'},
   'setid': {'tier': 'full'},
   'size': {'tier': 'full'},
-  'slow': {'tier': 'full', 'soak': ['TIMED=1']},
+  'slow': {'tier': 'full'},
   'space': {'tier': 'full'},
   'sparse': {'tier': 'full'},
   'steps': {'tier': 'full'},

@@ -70,7 +70,8 @@ else
   if [ "$?" -eq 77 ]; then
     skip "a system without a log, and one with a journal" "no /dev of our own here"
   else
-    is "$output" "           cat $mnt/.quorumfs/log
+    # The indentation of this line depends on the length of the temporary directory's name.
+    is "${output#           }" "cat $mnt/.quorumfs/log
 1" "in a container without a system log nothing is lost"
     is "$(timeout 120 unshare -m bash -c 'in_own_dev try_journal')" "           journalctl -t quorumfs
 1" "where there is a journal status names that"

@@ -15,8 +15,7 @@ write_all() {
   cd "$mnt/shell" && mkdir -p a/b && echo x >new && echo x >a/b/deep && echo x >if && random_bytes 3000000 >long
 }
 
-masks=077
-! at_full_size "other umasks" || masks="022 077 000"
+masks="022 077 000"
 same() { # NAME COMMAND...: the command prepares the directory $1
   local name=$1 mask dir
   shift

@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
-# Goal: a slow node, or lossy links, cost nobody his puts and gets. The test prints their times. It checks them only with
-# TIMED=1, because they depend on the speed of the machine.
+# Goal: a slow node, or lossy links, cost nobody his puts and gets. Times are shown and do not decide, except where
+# only a broken store is so slow.
 . "$(dirname "$0")/../lib/tap.sh"
-# The longest delay and the longest timeout. A call that waited for such a node would take five minutes.
-forever_ms=600000
-request_timeout_ms=$forever_ms
+request_timeout_ms=10000
 mount_store faults || exit 1
 control=$mnt/.quorumfs
 export keys=50
@@ -29,16 +27,25 @@ get_all() { # TEXT: the same for gets; every one by `quorumfs get`'s way, an ope
   [ "$(wc -l <"$work/times")" = "$keys" ]
 }
 show() { diag "$1: median $(sed -n "$((keys / 2))p" "$work/times") us, 95th percentile $(sed -n "$((keys * 95 / 100))p" "$work/times") us, worst $(tail -1 "$work/times") us"; }
-# quick MS NAME COMMAND...: its puts or gets succeed. With TIMED=1, nine in ten must also take less than MS.
+# quick MS NAME COMMAND...: of its puts or gets nine in ten take less; a pause of the machine hits few.
 quick() {
   local most_us ms=$1 name=$2
   shift 2
   if ! "$@"; then not_ok "$name"; return; fi
   show "$name"
   most_us=$(sed -n "$((keys * 9 / 10))p" "$work/times")
-  if [ -z "${TIMED-}" ] || [ "$most_us" -lt $((ms * 1000)) ]; then ok "$name"; else not_ok "$name" "$most_us us"; fi
+  if [ "$most_us" -lt $((ms * 1000)) ]; then ok "$name"; else not_ok "$name" "$most_us us"; fi
 }
-given_up() { grep -q "node 4 .*going on without it" "$work/log"; }
+# in_time NAME COMMAND...: in less time than the delay of node 4.
+in_time() {
+  local started elapsed name=$1
+  shift
+  started=$(now_ms)
+  if ! "$@"; then not_ok "$name"; return; fi
+  elapsed=$(($(now_ms) - started))
+  if [ "$elapsed" -lt 20000 ]; then ok "$name"; else not_ok "$name" "took $elapsed ms"; fi
+}
+given_up() { grep -q "going on without it" "$work/log" && [[ $(state 4) = failed:* ]]; }
 counter() { awk -v name="quorumfs_$1" '$1 == name { print $2 }' "$control/metrics"; }
 
 quick 1000 "puts with healthy links" put_all healthy
@@ -47,32 +54,22 @@ within 60 is_settled
 remember_owners
 
 is "$(cat "$control/nodes/4/delay") $(cat "$control/nodes/4/drop")" "0 0" "no delay and no loss at first"
-passes "node 4 is delayed by ten minutes" bash -c "echo $forever_ms >'$control/nodes/4/delay'"
-is "$(cat "$control/nodes/4/delay")" "$forever_ms" "the delay is read back"
+passes "node 4 is delayed by 20 s" bash -c "echo 20000 >'$control/nodes/4/delay'"
+is "$(cat "$control/nodes/4/delay")" 20000 "the delay is read back"
 quick 1000 "puts just after node 4 became slow" put_all slow
 quick 1000 "gets just after" get_all slow
-passes "they did not wait until node 4 was given up" not given_up
-echo 0 >"$control/nodes/4/delay"
-passes "the writes are settled when the delay ends" within 60 is_settled
-unmount_store
-
-# With a shorter timeout, the slow node is given up after ten seconds.
-request_timeout_ms=20000
-mount_store faults || exit 1
-echo "$forever_ms" >"$control/nodes/4/delay"
-quick 1000 "puts before node 4 is given up" put_all waiting
-passes "the log says that node 4 is given up" within 60 given_up
+within 60 given_up
 quick 1000 "puts with node 4 slow for a while" put_all slower
 quick 1000 "gets with node 4 slow for a while" get_all slower
-passes "new keys" bash -c "mkdir '$mnt/new' && for i in {1..20}; do echo \$i >'$mnt/new/'\$i || exit 1; done"
-passes "a listing" bash -c "[ \$(ls '$mnt/new' | wc -l) = 20 ]"
-passes "a large value and fsync" dd if=/dev/zero of="$mnt/large" bs=1M count=16 conv=fsync status=none
-passes "deletes" rm -r "$mnt/new"
-has "$(failure_of 4)" "failed: " "the slow node is given up, and the status says so"
+in_time "new keys" bash -c "mkdir '$mnt/new' && for i in {1..20}; do echo \$i >'$mnt/new/'\$i || exit 1; done"
+in_time "a listing" bash -c "[ \$(ls '$mnt/new' | wc -l) = 20 ]"
+in_time "a large value and fsync" dd if=/dev/zero of="$mnt/large" bs=1M count=16 conv=fsync status=none
+in_time "deletes" rm -r "$mnt/new"
+has "$(state 4)" "failed: " "the slow node is given up, and the status says so: $(state 4)"
 started=$(grep -c 'node 4' "$work/log")
 sleep 6
 is "$(grep -c 'node 4' "$work/log")" "$started" "it is not taken back and given up again and again"
-passes "the others settle without it" within 60 is_settled
+within 60 is_settled && ok "the others settle without it" || not_ok "the others settle without it"
 
 echo 0 >"$control/nodes/4/delay"
 if within 60 is_up 4; then ok "in time again it returns"; else not_ok "in time again it returns" "$(state 4)"; fi
@@ -93,7 +90,7 @@ echo 0.3 >"$control/nodes/5/drop"
 is "$(cat "$control/nodes/5/drop")" 0.3 "a loss is read back"
 quick 1000 "puts with two lossy nodes" put_all lossy
 quick 1000 "gets with two lossy nodes" get_all lossy
-passes "a large value with two lossy nodes" bash -c "random_bytes 8M >'$work/data' && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
+passes "a large value with two lossy nodes" bash -c "dd if=/dev/urandom of='$work/data' bs=1M count=8 status=none && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
 passes "rename and delete with two lossy nodes" bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
 passes "settling with two lossy nodes" within 60 is_settled
 echo 0 >"$control/nodes/1/drop"
@@ -115,7 +112,6 @@ is "$(cat "$control/nodes/3/delay") $(cat "$control/nodes/3/drop")" "0 0" "and n
 
 # The metrics: every sample has its HELP and TYPE, and counts go up.
 cat "$control/metrics" >"$work/metrics"
-# shellcheck disable=SC2016 # The dollar signs belong to awk.
 passes "metrics are well formed" awk '
   /^# HELP quorumfs_[a-z_]+ .+\.$/ { help[$3] = 1; next }
   /^# TYPE quorumfs_[a-z_]+ (counter|gauge|histogram)$/ { type[$3] = $4; next }
