@@ -83,10 +83,6 @@ allow_other=
 # shellcheck disable=SC2034
 ! is_root || allow_other=allow_other
 
-# excused COUNT TOTAL DESCRIPTION: reports samples that were not judged because the machine was too
-# slow. Only tests of the soak tier may do this; tests/run.sh fails a test of any other tier for it.
-excused() { diag "excused: $1 of $2 $3"; }
-
 is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
 # has_nodes NAME: guards points that are about nodes; over etcd it reports them as skipped.
 has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }

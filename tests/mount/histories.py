@@ -8,7 +8,7 @@ Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
 A `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
 values (fs/doc/many-machines.md). Mounts with read leases therefore read only the keys that are
-replaced by a rename. With TIMING_CHECKS=yes they read all keys, and slow mixed reads are excused.
+replaced by a rename. With TIMED=1 they read all keys, and slow mixed reads are excused.
 Each worker draws its operations from $SEED.
 """
 import bisect
@@ -28,7 +28,7 @@ WORKERS_PER_MOUNT = 2
 BUSY = ["written", "renamed", "d/written", "d/renamed"]
 CALM = [f"calm{i}/{name}" for i in range(6) for name in ("written", "renamed")]
 OPERATIONS_PER_LOG = 500  # After this many operations, all workers race to create a new log.
-TIMING_CHECKS = os.environ.get("TIMING_CHECKS") == "yes"
+TIMED = bool(os.environ.get("TIMED"))
 OUTAGES = {errno.EIO, errno.EHOSTDOWN, errno.ETIMEDOUT}
 
 # `end` is infinite if it failed: a failed change may take effect at any later time, or never.
@@ -77,7 +77,7 @@ def choose(draw, caches):
     kind, keys = draw.choices(
         [("get", BUSY), ("put", BUSY), ("get", CALM), ("put", CALM), ("append", logs),
          ("size", logs)], [30, 12, 40, 0.5, 10, 8])[0]
-    if kind == "get" and caches and not TIMING_CHECKS:
+    if kind == "get" and caches and not TIMED:
         keys = [key for key in keys if key.endswith("renamed")]
     return kind, draw.choice(keys)
 
@@ -191,7 +191,7 @@ def main():
             wrong += errors
             for op in history:
                 by_key[op.key].append(op)
-    if TIMING_CHECKS:
+    if TIMED:
         excuse_slow_mixtures(by_key, caching)
     for key, ops in by_key.items():
         path = f"{mounts[0]}/{key}"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Several mounts of one store in etcd are coherent: by default, with read leases, and after a pause.
-# TIMING_CHECKS=yes adds the cases of two_hosts.py that excuse a wrong result on a slow machine.
+# TIMED=1 adds the cases of two_hosts.py that excuse a wrong result on a slow machine.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

@@ -2,7 +2,7 @@
 # Goal: nodes that are lost for good are given up by command: what waited for them goes on, and whoever was given up
 # returns empty, whatever its files say.
 . "$(dirname "$0")/../lib/tap.sh"
-# During the first mount, node 5 must stay slow without being given up, however long the writes take.
+# During the first mount, node 5 must stay slow without being marked failed, however long the writes take.
 request_timeout_ms=600000
 mount_store faults || exit 1
 request_timeout_ms=30000

@@ -6,7 +6,7 @@
 # By default each way of ending meets each kind of loss, and each pair of nodes is lost at least twice. LOSSES=all tries every
 # combination of way, kind and pair.
 #
-# By default the daemon ends after it reports that all writes are settled. TIMED=1 tests the documented times instead, which a
+# By default the daemon ends after it reports that all writes are durable. TIMED=1 tests the documented times instead, which a
 # slow machine can miss: an unmount directly after the last write, and a kill three seconds after it.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
@@ -90,7 +90,7 @@ for way in unmounted terminated killed without_power; do
   fi
   mount_store history_step=3600000 || exit 1 # no moment becomes due in the quiet time
   python3 "$work/keys.py" "$mnt" write newest
-  [ -n "${TIMED-}" ] || passes "$way: the writes are settled" within 60 is_settled
+  [ -n "${TIMED-}" ] || passes "$way: the writes become durable" within 60 is_settled
   "$way"
   mv "$store" "$work/$way"
   rm -rf "$live"

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 # Nodes silent for half of it are given up.
 request_timeout_ms=3000
-# Without access times and automatic moments the store writes nothing by itself, so it is idle when a partition begins.
+# Without access times and automatic snapshots the store writes nothing by itself, so it is idle when a partition begins.
 mount_store faults,noatime,history=0 || exit 1
 export keys=40
 limit_ms=$((2 * request_timeout_ms + 10000)) # who waits without a deadline waits longer

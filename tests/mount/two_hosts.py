@@ -2,7 +2,7 @@
 
 Prints "ok - TEXT" or "not ok - TEXT" for each case. A case gets a new directory, as A and as B see it.
 A case that only root can run prints "root - TEXT" for other users. Random choices derive from $SEED.
-TIMING_CHECKS=yes adds the cases that excuse a wrong result on a slow machine, for the soak tier.
+TIMED=1 adds the cases that excuse a wrong result on a slow machine, for the soak tier.
 """
 import concurrent.futures
 import contextlib
@@ -35,7 +35,7 @@ def root_case(check):
 
 
 def timing_case(check):
-    if os.environ.get("TIMING_CHECKS") == "yes":
+    if os.environ.get("TIMED"):
         case(check)
 
 
