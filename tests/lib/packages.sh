@@ -70,7 +70,7 @@ system       debootstrap          has_command debootstrap
 system       dpkg-dev             has_command dpkg-shlibdeps
 system       nodejs               has_command node
 system       npm                  has_command npm
-bench        postgresql           has_command pg_createcluster
+system,bench postgresql           has_command pg_createcluster
 bench        glusterfs-server     has_command glusterd
 bench        gnuplot-nox          has_command gnuplot
 bench        libhiredis-dev       has_library hiredis 0

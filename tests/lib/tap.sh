@@ -39,9 +39,10 @@ if ! check_fuse >/dev/null; then
   echo "1..0 # SKIP needs a usable /dev/fuse"
   exit 0
 fi
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-900}
+WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-1800}
 # Debian keeps tools such as mkfs and ip out of an ordinary user's PATH.
 export PATH=$top/tests/lib/bin:$PATH:/usr/sbin:/sbin
+export PYTHONPATH=$top/tests/lib PYTHONDONTWRITEBYTECODE=1
 export SEED=${SEED:-1}
 RANDOM=$SEED
 echo "# seed $SEED"
@@ -83,6 +84,11 @@ allow_other=
 # shellcheck disable=SC2034
 ! is_root || allow_other=allow_other
 
+# Succeeds if the checks that depend on the speed of the machine are to run; see tests/lib/timed.py.
+is_timed() { [ -n "${TIMED-}" ]; }
+# excused COUNT TOTAL DESCRIPTION: reports how many wrong samples such a check discarded as too slow.
+excused() { echo "# excused: $1 of $2 $3"; }
+
 is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
 # has_nodes NAME: guards points that are about nodes; over etcd it reports them as skipped.
 has_nodes() { ! is_over_etcd || ! skip "$1" "a store in etcd has no nodes"; }
@@ -106,11 +112,15 @@ has() {
   esac
 }
 
-# passes NAME COMMAND...: exits 0, within 90 s.
+# A single command that runs for this many seconds is taken to hang.
+export HANG_SECONDS=600
+
+# passes NAME COMMAND...: checks that the command exits with status 0.
 passes() {
   local name=$1 output status=0
   shift
-  output=$(limited 90 "$@" 2>&1) || status=$?
+  output=$(limited "$HANG_SECONDS" "$@" 2>&1) || status=$?
+  [[ $output != *"# excused: "* ]] || grep '^# excused: ' <<<"$output"
   if [ "$status" -eq 0 ]; then ok "$name"; else not_ok "$name" "$* -> $status: ${output:0:2000}"; fi
 }
 
@@ -118,12 +128,28 @@ passes() {
 fails_with() {
   local expected=$1 part=$2 name=$3 output status=0
   shift 3
-  output=$(limited 90 "$@" 2>&1 >/dev/null) || status=$?
+  output=$(limited "$HANG_SECONDS" "$@" 2>&1 >/dev/null) || status=$?
   if [ "$status" -eq "$expected" ] && [[ $output == *"$part"* ]] && [[ $output != *$'\n'* ]]; then
     ok "$name"
   else
     not_ok "$name" "$* -> $status (expected $expected, '$part' in one line): ${output:0:2000}"
   fi
+}
+
+# relay_points COMMAND...: turns the command's lines "ok - NAME" and "not ok - NAME" into test points,
+# and adds one for its exit status.
+relay_points() {
+  local line
+  while IFS= read -r line; do
+    case $line in
+    "ok - "*) ok "${line#ok - }" ;;
+    "not ok - "*) not_ok "${line#not ok - }" ;;
+    "# "*) echo "$line" ;;
+    *) diag "$line" ;;
+    esac
+  done < <(limited "$HANG_SECONDS" "$@" 2>&1)
+  wait $!
+  is $? 0 "all was run"
 }
 
 # limited SECONDS COMMAND...: the command may be a function of the test.
@@ -167,7 +193,7 @@ mount_disks() {
   disks=() options=
   for ((i = 1; i <= $1; i++)); do
     mkdir "$work/disk$i"
-    mount -t tmpfs -o size="$2" none "$work/disk$i" 2>/dev/null || { release_disks; skip "needs the right to mount a tmpfs"; finish; exit; }
+    mount -t tmpfs -o size="$2" none "$work/disk$i" 2>/dev/null || { release_disks; skip "small disks" "needs the right to mount a tmpfs"; finish; }
     disks+=("$work/disk$i")
     mkdir "$work/disk$i/qfs"
     options+=${options:+,}node$i=$work/disk$i/qfs/node

@@ -1,4 +1,4 @@
-"""any_calls.py DIRECTORY SECONDS SEED VIEW: four processes make calls by lot on the same few names.
+"""any_calls.py DIRECTORY ROUNDS SEED VIEW: four processes make calls by lot on the same few names.
 any_calls.py DIRECTORY: prints the view again.
 
 Each round has a directory of its own, and a few kinds of calls only, so that these meet often (Groce et al., "Swarm Testing",
@@ -14,12 +14,11 @@ import multiprocessing
 import os
 import random
 import sys
-import time
 
 FILES = ["a", "a", "b", "d/a", "e/a"]
 LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
-ROUND_SECONDS = 0.2
+CALLS_PER_ROUND = 200  # of each process
 EXPLAINED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EBADF, errno.EINVAL, errno.ESTALE, errno.ENODATA, errno.ENXIO,
              errno.ENODEV}
 libc = ctypes.CDLL(None, use_errno=True)
@@ -86,7 +85,7 @@ class Caller:
 
     def do_store_to_mapping(self):  # by the kernel: who stores behind a truncation gets EFAULT, and no signal
         try:
-            with mmap.mmap(self.file(), 0) as pages, open("/dev/urandom", "rb", buffering=0) as source:
+            with mmap.mmap(self.file(), 0) as pages, open("/proc/self/exe", "rb", buffering=0) as source:
                 source.readinto(memoryview(pages)[self.length():][:100])
         except (ValueError, PermissionError):  # empty; not open for both
             pass
@@ -133,13 +132,12 @@ class Caller:
 
 def work(directory, calls, seed):
     os.chdir(f"{top}/{directory}")
-    caller, errors, n = Caller(directory, seed), collections.Counter(), 0
+    caller, errors = Caller(directory, seed), collections.Counter()
     # The kernel tells the next writer by EIO that a mapping of a replaced file was not written back.
     loses_pages = "do_store_to_mapping" in calls and {"do_put", "do_delete"} & set(calls)
     explained = EXPLAINED | ({errno.EIO} if loses_pages else set())
-    until = time.monotonic() + ROUND_SECONDS
-    while time.monotonic() < until or n < 10:
-        call, n = caller.draw.choice(calls), n + 1
+    for _ in range(CALLS_PER_ROUND):
+        call = caller.draw.choice(calls)
         try:
             getattr(caller, call)()
         except OSError as error:
@@ -149,7 +147,7 @@ def work(directory, calls, seed):
             os.close(file)
         except OSError as error:
             errors[f"close: {errno.errorcode[error.errno]}"] += error.errno not in explained
-    return +errors, n
+    return +errors, CALLS_PER_ROUND
 
 
 def show(directory, out):
@@ -162,11 +160,13 @@ def show(directory, out):
             print(directory, name, errno.errorcode[error.errno], file=out)
 
 
-def play(seconds, draw, view):
+def play(rounds, draw, view):
     kinds = [name for name in dir(Caller) if name.startswith("do_")]
-    errors, n_calls, until = collections.Counter(), 0, time.monotonic() + seconds
+    errors, n_calls = collections.Counter(), 0
     with multiprocessing.get_context("fork").Pool(4) as pool:
-        while time.monotonic() < until and not any("ENOTCONN" in what for what in errors):
+        for _ in range(rounds):
+            if any("ENOTCONN" in what for what in errors):
+                break
             directory = f"{len(os.listdir(top)):05}"
             os.mkdir(f"{top}/{directory}")
             calls = ["do_open", *draw.sample(kinds, draw.choice([3, 5, len(kinds)]))]
@@ -186,4 +186,4 @@ if len(sys.argv) == 2:
         show(entry, sys.stdout)
 else:
     with open(sys.argv[4], "w") as view_file:
-        play(float(sys.argv[2]), random.Random(int(sys.argv[3])), view_file)
+        play(int(sys.argv[2]), random.Random(int(sys.argv[3])), view_file)

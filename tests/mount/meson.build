@@ -7,25 +7,25 @@
 #   alone  if true, no other test runs at the same time
 mount_tests = {
   'acl': {'tier': 'full'},
-  'any_calls': {'tier': 'full', 'soak': []},
+  'any_calls': {'tier': 'full', 'soak': ['ROUNDS=300']},
   'attributes': {'tier': 'full'},
   'backup': {'tier': 'full'},
   'basics': {'tier': 'default'},
   'bench': {'tier': 'system'},
-  'build': {'tier': 'full'},
+  'build': {'tier': 'system'},
   'catchup': {'tier': 'full', 'soak': ['CATCHUP_KEYS=10000', 'CATCHUP_STORES=1000 100000']},
   'clock': {'tier': 'full'},
   'close_order': {'tier': 'full'},
   'completion': {'tier': 'full'},
-  'concurrency': {'tier': 'full'},
-  'copy': {'tier': 'full', 'soak': []},
+  'concurrency': {'tier': 'full', 'soak': ['ROUNDS=2000', 'TIMED=1']},
+  'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
   'crash': {'tier': 'default', 'soak': ['CRASH_ROUNDS=5']},
-  'crossing': {'tier': 'full', 'soak': []},
+  'crossing': {'tier': 'full', 'soak': ['ROUNDS=400', 'TIMED=1']},
   'damage': {'tier': 'full'},
   'deb': {'tier': 'system'},
   'disk': {'tier': 'full'},
   'documents': {'tier': 'full'},
-  'earlier_store': {'tier': 'full'},
+  'earlier_store': {'tier': 'system'},
   'etcd_bucket': {'tier': 'full'},
   'etcd_failover': {'tier': 'full'},
   'etcd_guide': {'tier': 'system'},
@@ -39,7 +39,8 @@ mount_tests = {
   'events': {'tier': 'full'},
   'evict': {'tier': 'full'},
   'exercise': {'tier': 'full', 'soak': ['EXERCISE_SEEDS=12']},
-  'full': {'tier': 'full'},
+  'fs_memory': {'tier': 'full', 'soak': ['TIMED=1']},
+  'full': {'tier': 'full', 'soak': ['ROUNDS=30']},
   'full_disks': {'tier': 'full'},
   'full_past': {'tier': 'full'},
   'full_start': {'tier': 'full'},
@@ -53,11 +54,11 @@ mount_tests = {
   'json': {'tier': 'full'},
   'killed': {'tier': 'full', 'soak': []},
   'kills': {'tier': 'full', 'soak': ['KILLS=200', 'TIMED=1']},
-  'large': {'tier': 'full'},
+  'large': {'tier': 'full', 'soak': ['LARGE_MIB=1024']},
   'lifecycle': {'tier': 'full'},
-  'links': {'tier': 'full', 'soak': []},
-  'listing': {'tier': 'full'},
-  'listing_again': {'tier': 'full', 'alone': true},
+  'links': {'tier': 'full', 'soak': ['ROUNDS=16']},
+  'listing': {'tier': 'full', 'soak': ['ENTRIES=50000']},
+  'listing_again': {'tier': 'full'},
   'log': {'tier': 'full'},
   'lost_at_rest': {'tier': 'default', 'soak': ['LOSSES=all', 'TIMED=1']},
   'lost_data': {'tier': 'full'},
@@ -66,19 +67,20 @@ mount_tests = {
   'mount_sh': {'tier': 'full'},
   'names': {'tier': 'default'},
   'nodes': {'tier': 'default'},
-  'one_key': {'tier': 'full'},
+  'one_key': {'tier': 'full', 'soak': ['ROUNDS=3000', 'TIMED=1']},
   'one_node': {'tier': 'system'},
   'options': {'tier': 'full'},
   'overlay': {'tier': 'full'},
   'partition': {'tier': 'full', 'soak': ['PARTITIONS=8', 'TIMED=1']},
   'past': {'tier': 'default'},
-  'past_model': {'tier': 'full', 'soak': []},
+  'past_model': {'tier': 'full', 'soak': ['TIMED=1']},
   'past_room': {'tier': 'full'},
   'patches': {'tier': 'full'},
   'paused': {'tier': 'full', 'soak': ['PAUSES=4']},
   'planted': {'tier': 'full'},
+  'postgres': {'tier': 'system'},
   'powerloss': {'tier': 'full', 'soak': ['POWER_ROUNDS=16', 'POWER_STARTS=16', 'TIMED=1']},
-  'programs': {'tier': 'full'},
+  'programs': {'tier': 'full', 'soak': ['FILES=4000']},
   'put': {'tier': 'default'},
   'recipes': {'tier': 'full'},
   'reclaim': {'tier': 'full'},
@@ -91,22 +93,22 @@ mount_tests = {
   'resize': {'tier': 'full', 'soak': ['QFS_RESIZE_KEYS=3000']},
   'restored': {'tier': 'full'},
   'rotten_index': {'tier': 'full'},
-  'semantics': {'tier': 'full'},
+  'semantics': {'tier': 'full', 'soak': ['TIMED=1']},
   'setid': {'tier': 'full'},
   'size': {'tier': 'full'},
-  'slow': {'tier': 'full'},
+  'slow': {'tier': 'full', 'soak': ['TIMED=1']},
   'space': {'tier': 'full'},
   'sparse': {'tier': 'full'},
   'steps': {'tier': 'full'},
   'systemd': {'tier': 'system'},
   'terminal': {'tier': 'full'},
-  'timed_out': {'tier': 'full'},
+  'timed_out': {'tier': 'soak'},
   'times': {'tier': 'full'},
   'timestamps': {'tier': 'default'},
-  'tools': {'tier': 'full'},
+  'tools': {'tier': 'full', 'soak': ['TIMED=1']},
   'top': {'tier': 'full'},
   'umount': {'tier': 'full'},
-  'undelete': {'tier': 'full'},
+  'undelete': {'tier': 'full', 'soak': ['KEYS=3000']},
   'upgrade': {'tier': 'full'},
   'uring': {'tier': 'full'},
   'users': {'tier': 'full'},
@@ -140,14 +142,15 @@ not_over_etcd = {
   'it tests what is installed or documented, with stores of its own': [
     'install', 'deb', 'completion', 'recipes', 'documents', 'bench'],
   'it applies, but takes minutes: run it by hand': [
-    'build', 'programs'],
+    'build', 'programs', 'postgres'],
+  'it has an engine of its own': ['fs_memory'],
 }
 # --full runs these tests over etcd, and --system runs the others.
 etcd_core = ['basics', 'timestamps', 'put', 'names']
 # A write over etcd takes milliseconds, so the tests do less work there.
-etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'CROSSING_SECONDS=4', 'ENTRIES=600',
-  'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100', 'ONE_KEY_SECONDS=4',
-  'OVERWRITE_SECONDS=2', 'PERMISSIONS=20']
+etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
+  'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',
+  'PERMISSIONS=20']
 # The value of OVER_ETCD (tests/lib/tap.sh) where it is not `plain`. S3 refuses a host whose clock is
 # wrong.
 etcd_setups = {'basics': 'tls', 'large': 'tls', 'xattrs': 'tls', 'clock': 'no-s3', 'space': 'no-s3'}
@@ -174,7 +177,10 @@ endforeach
 subdir('exercise')
 subdir('crossing')
 one_key_exe = executable('one_key', 'one_key.c', dependencies: glib_dep, include_directories: root_inc)
-mount_programs = [quorumfs_exe, load_exe, exercise_exe, one_key_exe, crossing_exe] + preloads
+# The FUSE front end alone, over an engine in memory.
+fs_memory_exe = executable('fs_memory', 'fs_memory_main.c', '../lib/engine_memory.c', '../lib/kv_table.c',
+  dependencies: fs_dep)
+mount_programs = [quorumfs_exe, load_exe, exercise_exe, one_key_exe, crossing_exe, fs_memory_exe] + preloads
 
 foreach name, entry : mount_tests
   # The runs of this script. Each has a name, a tier and further variables.
@@ -198,9 +204,3 @@ foreach name, entry : mount_tests
       is_parallel: not entry.get('alone', false))
   endforeach
 endforeach
-
-# The FUSE front end alone, over an engine in memory.
-fs_memory_exe = executable('fs_memory', 'fs_memory_main.c', '../lib/engine_memory.c', '../lib/kv_table.c',
-  dependencies: fs_dep)
-test('mount-fs_memory', python, args: [files('test_fs_memory.py'), fs_memory_exe],
-  suite: 'full', protocol: 'tap', timeout: hang_seconds)

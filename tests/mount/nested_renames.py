@@ -1,6 +1,6 @@
-"""nested_renames.py DIR SECONDS - threads rename directories that lie in one another, make, write to and remove things there.
+"""nested_renames.py DIR CALLS - six threads make CALLS calls each: they rename directories that lie in one another, make, write to and remove things there.
 
-Prints "ended", or which calls did not return within a minute; then what failed in a way that no file system allows.
+Prints "ended", or which calls did not return within ten minutes; then what failed in a way that no file system allows.
 """
 import errno
 import os
@@ -9,17 +9,17 @@ import sys
 import threading
 import time
 
-top, seconds = sys.argv[1], float(sys.argv[2])
+top, calls_per_thread = sys.argv[1], int(sys.argv[2])
 ALLOWED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EINVAL, errno.ENOTDIR, errno.EISDIR}
 PLACES = ["a", "b", "a/c", "a/d", "b/c", "b/d", "a/c/e", "b/d/f"]
-end = time.time() + seconds
+deadline = time.monotonic() + int(os.environ["HANG_SECONDS"])
 calls = {}
 wrong = set()
 
 
 def work(thread):
-    draw = random.Random(thread)
-    while time.time() < end:
+    draw = random.Random(f"{os.environ['SEED']} {thread}")
+    for _ in range(calls_per_thread):
         one, other = (os.path.join(top, draw.choice(PLACES)) for _ in range(2))
         what = draw.choice(["rename", "rename", "rename", "mkdir", "write", "rmdir", "list"])
         calls[thread] = what, one, other
@@ -45,6 +45,6 @@ threads = [threading.Thread(target=work, args=(i,), daemon=True) for i in range(
 for thread in threads:
     thread.start()
 for thread in threads:
-    thread.join(max(0.0, end + 60 - time.time()))
+    thread.join(max(0.0, deadline - time.monotonic()))
 print("\n".join([*(str(call) for call in calls.values()), *sorted(wrong)]) or "ended", flush=True)
 os._exit(0)

@@ -1,17 +1,19 @@
-/* one_key.c - writers and readers of one file: no read may be empty, mixed, or stale.
+/* one_key.c - four writers and four readers of one file; no read may be empty, mixed or stale.
  *
- *   one_key FILE SECONDS [WRITERS [READERS [COUNT]]]
+ *   one_key FILE truncate|rename WRITES
  *
- * It goes on for up to a minute longer, until there were more than COUNT writes and reads.
+ * Each writer replaces the file WRITES times with a value of 1 to 1,000,000 bytes, which it writes
+ * with one write(2): either to the file opened with O_TRUNC, or to a new file that it then renames.
+ * The lengths derive from $SEED. The bytes follow from the writer, the value's number and its
+ * length. A value shorter than 16 bytes encodes its number modulo 64, and a reader assumes the
+ * latest value that matches.
  *
- * A value of 1 to 1,000,000 bytes is written by `>`: open with O_TRUNC, one write(2). Its bytes
- * follow from who wrote it, which one it is, and its length. A read is stale when a write that
- * began after the read one had ended was over, or was seen by somebody, before the read began.
- * Values below 16 bytes come in 64 sorts of each writer and length: there the latest of its sort is
- * taken for the one that was read. Who pauses while he reads, as when the machine stands still, may
- * go on with another value (fs/doc/files.md, "What an open file shows"): a read that took as long
- * is not judged. The last line tells what happened, and what was wrong; the exit status is 1 if
- * anything was.
+ * A read is stale if it returns a value, although a write that began after that value's write had
+ * ended was complete, or had been seen by a reader, before the read began.
+ *
+ * With `truncate`, a reader that pauses can continue in another value (fs/doc/files.md, "What an
+ * open file shows"), so a wrong read that was slow is counted as excused. With `rename`, every read
+ * must be right. The last line has the counts. The exit status is 1 if a read was wrong.
  */
 #include "tests/sim/random.h"
 
@@ -24,7 +26,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define WRITERS_MAX 16
+#define WRITERS_MAX 4 /* One byte encodes the writer and one of 64 sorts. */
+#define READERS 4
 #define RECENT 65536 /* writes of each writer whose times are kept */
 #define SMALL 16
 #define SORTS 64
@@ -41,13 +44,14 @@ typedef struct {
   gint64 stop;
   gint64 written_start_us; /* latest beginning of a write that is over */
   gint64 seen_start_us;    /* ... of one that somebody has read */
-  gint64 writes, reads, empty, mixed, stale, failed, paused;
+  gint64 writes, reads, empty, mixed, stale, failed, excused;
   gint64 latest_small[WRITERS_MAX][SMALL][SORTS]; /* number */
   Write write[WRITERS_MAX][RECENT];
 } Shared;
 
 static Shared *shared;
 static const char *path;
+static gboolean by_rename;
 
 static gint64 get(const gint64 *at) {
   return __atomic_load_n(at, __ATOMIC_SEQ_CST);
@@ -123,8 +127,10 @@ static void write_one(guint8 *value, Head head) {
   set(&write_of->start_us, g_get_monotonic_time());
   if (head.len < SMALL)
     set(&shared->latest_small[head.writer][head.len][head.number % SORTS], head.number);
-  const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0644);
-  if (fd < 0 || write(fd, value, head.len) != (gssize)head.len) {
+  g_autofree char *draft = g_strdup_printf("%s.%u", path, head.writer);
+  const int fd = open(by_rename ? draft : path, O_WRONLY | O_CREAT | O_TRUNC, 0644);
+  if (fd < 0 || write(fd, value, head.len) != (gssize)head.len ||
+      (by_rename && rename(draft, path) != 0)) {
     complain("write");
   } else {
     const gint64 end_us = g_get_monotonic_time();
@@ -136,10 +142,10 @@ static void write_one(guint8 *value, Head head) {
     close(fd);
 }
 
-static void write_all(guint writer, guint64 seed) {
+static void write_all(guint writer, guint64 seed, gint64 writes) {
   SimRandom random = {.state = seed};
   guint8 *value = g_malloc(ROOM + 8);
-  for (gint64 number = 1; !get(&shared->stop); number++) {
+  for (gint64 number = 1; number <= writes; number++) {
     const gint64 len = sim_random_spread(&random, 1, LEN_MAX);
     write_one(value, (Head){.writer = writer, .len = (guint32)MIN(len, LEN_MAX), .number = number});
   }
@@ -161,11 +167,14 @@ static gssize read_value(guint8 *value, gsize piece) {
   return n < 0 ? -1 : (gssize)len;
 }
 
-static void judge(const guint8 *value, gsize len, gint64 not_before_us) {
+static void judge(const guint8 *value, gsize len, gint64 not_before_us, gboolean is_excusable) {
   Head head;
-  if (len == 0) {
+  const gboolean is_whole = len > 0 && identify(value, len, &head);
+  if (!is_whole && is_excusable) {
+    add(&shared->excused);
+  } else if (len == 0) {
     add(&shared->empty);
-  } else if (!identify(value, len, &head)) {
+  } else if (!is_whole) {
     fprintf(stderr, "mixed: %zu bytes, the first %02x %02x\n", len, value[0],
             len > 1 ? value[1] : 0);
     add(&shared->mixed);
@@ -173,7 +182,10 @@ static void judge(const guint8 *value, gsize len, gint64 not_before_us) {
     const Write *write_of = &shared->write[head.writer][head.number % RECENT];
     const gint64 start_us = get(&write_of->start_us), end_us = get(&write_of->end_us);
     const gboolean kept = get(&write_of->number) == head.number;
-    if (!kept || (end_us != 0 && end_us < not_before_us)) {
+    const gboolean is_stale = !kept || (end_us != 0 && end_us < not_before_us);
+    if (is_stale && is_excusable) {
+      add(&shared->excused);
+    } else if (is_stale) {
       fprintf(stderr, "stale by %" G_GINT64_FORMAT " us: %u bytes\n",
               kept ? not_before_us - end_us : -1, head.len);
       add(&shared->stale);
@@ -193,53 +205,56 @@ static void read_all(guint64 seed) {
     const gssize len = read_value(value, pieces[sim_random_below(&random, G_N_ELEMENTS(pieces))]);
     if (len < 0)
       complain("read");
-    else if (g_get_monotonic_time() - began_us >= PAUSE_US)
-      add(&shared->paused);
     else
-      judge(value, (gsize)len, not_before_us);
+      judge(value, (gsize)len, not_before_us,
+            !by_rename && g_get_monotonic_time() - began_us >= PAUSE_US);
     add(&shared->reads);
   }
   g_free(value);
 }
 
 int main(int argc, char **argv) {
-  if (argc < 3 || argc > 6) {
-    fprintf(stderr, "usage: one_key FILE SECONDS [WRITERS [READERS [COUNT]]]\n");
+  if (argc != 4 || g_getenv("SEED") == NULL) {
+    fprintf(stderr, "usage: SEED=N one_key FILE truncate|rename WRITES\n");
     return 2;
   }
   path = argv[1];
-  /* a byte tells four of them, of 64 sorts */
-  const guint writers = MIN(argc > 3 ? (guint)atoi(argv[3]) : 4, 4);
-  const guint readers = argc > 4 ? (guint)atoi(argv[4]) : 4;
+  by_rename = strcmp(argv[2], "rename") == 0;
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (shared == MAP_FAILED)
     return 2;
   guint8 *first = g_malloc(ROOM + 8);
   write_one(first, (Head){.writer = 0, .len = 100, .number = 0});
   g_free(first);
-  for (guint i = 0; i < writers + readers; i++) {
-    if (fork() != 0)
+  pid_t children[WRITERS_MAX + READERS];
+  for (guint i = 0; i < G_N_ELEMENTS(children); i++) {
+    children[i] = fork();
+    if (children[i] < 0)
+      g_error("cannot fork: %s", g_strerror(errno));
+    if (children[i] > 0)
       continue;
-    const guint64 seed = sim_mix((guint64)g_get_real_time() + i);
-    if (i < writers)
-      write_all(i, seed);
+    const guint64 seed = sim_mix(g_ascii_strtoull(g_getenv("SEED"), NULL, 10)) + i;
+    if (i < WRITERS_MAX)
+      write_all(i, seed, atoi(argv[3]));
     else
       read_all(seed);
     return 0;
   }
-  g_usleep((gulong)atoi(argv[2]) * G_USEC_PER_SEC);
-  const gint64 count = argc > 5 ? atoi(argv[5]) : -1;
-  for (guint i = 0; i < 600 && (get(&shared->writes) <= count || get(&shared->reads) <= count); i++)
-    g_usleep(G_USEC_PER_SEC / 10);
-  set(&shared->stop, 1);
-  while (wait(NULL) > 0)
-    ;
-  const gint64 wrong =
-      get(&shared->empty) + get(&shared->mixed) + get(&shared->stale) + get(&shared->failed);
+  for (guint i = 0; i < G_N_ELEMENTS(children); i++) {
+    int status = -1;
+    if (i == WRITERS_MAX)
+      set(&shared->stop, 1);
+    if (waitpid(children[i], &status, 0) < 0 || status != 0)
+      add(&shared->failed);
+  }
+  if (!by_rename)
+    printf("# excused: %" G_GINT64_FORMAT " of %" G_GINT64_FORMAT
+           " reads that were slow and wrong\n",
+           shared->excused, shared->reads);
   printf("%" G_GINT64_FORMAT " writes, %" G_GINT64_FORMAT " reads: %" G_GINT64_FORMAT
          " empty, %" G_GINT64_FORMAT " mixed, %" G_GINT64_FORMAT " stale, %" G_GINT64_FORMAT
-         " failed, %" G_GINT64_FORMAT " not judged after a pause\n",
-         get(&shared->writes), get(&shared->reads), get(&shared->empty), get(&shared->mixed),
-         get(&shared->stale), get(&shared->failed), get(&shared->paused));
-  return wrong == 0 ? 0 : 1;
+         " failed\n",
+         shared->writes, shared->reads, shared->empty, shared->mixed, shared->stale,
+         shared->failed);
+  return shared->empty + shared->mixed + shared->stale + shared->failed == 0 ? 0 : 1;
 }

@@ -1,4 +1,4 @@
-"""one_version.py QUORUMFS KEY SECONDS SIZE: `quorumfs get --json` beside writers of all kinds; prints what is wrong.
+"""one_version.py QUORUMFS KEY READS SIZE: `quorumfs get --json` beside writers of all kinds; prints what is wrong.
 
 Each value is written once, so a value has one timestamp and one version, and each of those has one value. Only the empty value
 has many: the truncation by `>` is a version of its own when a rename, or an open for both, comes before the first write.
@@ -10,8 +10,7 @@ import sys
 import threading
 import time
 
-QUORUMFS, KEY, SECONDS, SIZE = sys.argv[1], sys.argv[2], float(sys.argv[3]), int(sys.argv[4])
-UNTIL = time.monotonic() + SECONDS
+QUORUMFS, KEY, READS, SIZE = sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
 if not os.path.exists(os.path.join(os.path.dirname(KEY), ".quorumfs")):
     sys.exit(f"{KEY}: not at the top of a mount: nothing else may be replaced")
 written = set()
@@ -74,8 +73,7 @@ def main():
         writer.start()
     value_of, timestamp_of = {}, {}
     reads = 0
-    # The machine may have stood still for all of the time.
-    while time.monotonic() < UNTIL + (60 if len(timestamp_of) < 2 else 0) or reads < 20:
+    while reads < READS or (len(timestamp_of) < 2 and all(writer.is_alive() for writer in writers)):
         got = json.loads(subprocess.run([QUORUMFS, "get", "--json", KEY], check=True, stdout=subprocess.PIPE).stdout)
         value, timestamp, version = got["value"], got["timestamp"], got["version"]
         reads += 1

@@ -14,8 +14,11 @@ import sys
 import threading
 import time
 
+from timed import TIMED, report_excused
+
 MOUNT, QUORUMFS, COMMAND, SAVED = sys.argv[1:]
 SNAPSHOTS = f"{MOUNT}/.quorumfs/snapshots"
+STEPS_PER_SNAPSHOT = 100
 NAMES = "abcdef"
 
 
@@ -42,6 +45,7 @@ class Writer(threading.Thread):
         self.halfway = {}  # number of a slow step that made a file -> the state with that file empty
         self.begun = self.ended = 0
         self.is_over = False
+        self.steps = threading.Semaphore(0)  # the steps that this writer may still take
         os.mkdir(self.directory)
 
     def write(self, name, flags, offset, data):
@@ -50,8 +54,17 @@ class Writer(threading.Thread):
         os.close(fd)
 
     def put(self, name, data):
-        """A new file that is open for a second without a write is stored empty, as when the machine stands still."""
+        """A new file is stored empty if its first write comes a second after the open.
+
+        With TIMED, a snapshot may show that state only if the step was slow. Otherwise the file is
+        created by rename, which has no intermediate state under its name.
+        """
         began, before = time.monotonic(), self.states[-2]
+        if name not in before and not TIMED:
+            with open(f"{MOUNT}/new-{self.name}", "wb") as file:
+                file.write(data)
+            os.rename(file.name, f"{self.directory}/{name}")
+            return
         self.write(name, os.O_CREAT | os.O_TRUNC, 0, data)
         if name not in before and time.monotonic() - began >= 1:
             self.halfway[self.begun] = {**before, **describe({name: (None, b"")})}
@@ -84,7 +97,7 @@ class Writer(threading.Thread):
         return lambda: self.put(name, data)
 
     def run(self):
-        while not self.is_over:
+        while self.steps.acquire() and not self.is_over:
             change = self.step()
             self.states.append(describe({name: (id(data), data) for name, data in self.files.items()}))
             self.begun += 1
@@ -93,28 +106,40 @@ class Writer(threading.Thread):
 
 
 def write(saved):
-    seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
+    seed = int(os.environ["SEED"])
     writers = [Writer(f"w{len(saved)}-{i}", seed + i) for i in range(4)]
     for writer in writers:
         writer.start()
     made = {}
     for i in range(len(saved), len(saved) + 8):
-        time.sleep(0.3)
+        # The snapshot is taken when the writers have done about half of their next steps.
+        halfway = (i - len(saved)) * STEPS_PER_SNAPSHOT + STEPS_PER_SNAPSHOT // 2
+        for writer in writers:
+            writer.steps.release(STEPS_PER_SNAPSHOT)
+        while all(writer.is_alive() for writer in writers) and min(writer.ended for writer in writers) < halfway:
+            time.sleep(0.001)
         ended = [writer.ended for writer in writers]
         os.mkdir(f"{SNAPSHOTS}/s{i}")
         made[f"s{i}"] = list(zip(writers, ended, [writer.begun for writer in writers]))
     alive = all(writer.is_alive() for writer in writers)
     for writer in writers:
         writer.is_over = True
+        writer.steps.release()
         writer.join()
-    wrong = int(not alive)
+    wrong, excused = int(not alive), 0
     for snapshot, spans in made.items():
         saved[snapshot] = {writer.name: read(f"{SNAPSHOTS}/{snapshot}/{writer.name}") for writer in writers}
         for writer, ended, begun in spans:
             halfway = [state for step, state in writer.halfway.items() if ended < step <= begun]
-            if saved[snapshot][writer.name] not in writer.states[ended:begun + 1] + halfway:
+            if saved[snapshot][writer.name] in writer.states[ended:begun + 1]:
+                continue
+            if saved[snapshot][writer.name] in halfway:
+                excused += 1
+            else:
                 print(f"{snapshot}/{writer.name} is none of the states {ended} to {begun}; SEED={seed}")
                 wrong += 1
+    if TIMED:
+        report_excused(excused, len(made) * len(writers), "snapshots with an empty new file of a slow writer")
     with open(SAVED, "w", encoding="utf-8") as file:
         json.dump(saved, file)
     return wrong

@@ -226,19 +226,21 @@ def race():
         out.write("old")
     os.chmod(f"{shared}/closed/kept", 0o666)
     closed = os.stat(f"{shared}/closed").st_ino
-    until = time.monotonic() + 4
+    exchanges, puts = 600, 1500
     libc = ctypes.CDLL(None, use_errno=True)
 
     def exchange():
-        while time.monotonic() < until:
+        for _ in range(exchanges):
             if libc.renameat2(-100, f"{shared}/mine".encode(), -100, f"{shared}/closed".encode(), 2) != 0:
                 return ctypes.get_errno()
             time.sleep(lot.random() * 0.003)
         return 0
 
     def put():
-        allowed = 0
-        while time.monotonic() < until:
+        # The exchanges are even in number, so the puts that come after the last one are allowed.
+        allowed = done = 0
+        while done < puts or (allowed == 0 and done < 1000 * puts):
+            done += 1
             allowed += ask(b"put - 22 exchanged/mine/k\nx") == 0
             ask(b"put - 22 exchanged/mine/kept\nx")
             ask(b"delete - exchanged/mine/kept\n")

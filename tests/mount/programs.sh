@@ -3,11 +3,11 @@
 #
 #   programs.sh DIRECTORY SCRATCH [FILES]
 #
-# DIRECTORY is in the mount, SCRATCH elsewhere; both are empty. The large tree has FILES files (4000). One line "ok - NAME"
+# DIRECTORY is in the mount, SCRATCH elsewhere; both are empty. The large tree has FILES files (1000). One line "ok - NAME"
 # or "not ok - NAME" for each point, and what the program said before the latter.
 set -u
 export LC_ALL=C.UTF-8 HOME=$2 TMPDIR=$2
-dir=$1 scratch=$2 files=${3:-4000}
+dir=$1 scratch=$2 files=${3:-1000}
 umask 022
 
 point() { # NAME COMMAND...
@@ -31,7 +31,7 @@ make_tree() { # DIRECTORY
   local i
   mkdir -p "$1/sub/deep" "$1/empty"
   for i in $(seq 30); do seq "$((i * 40))" >"$1/sub/f$i"; done
-  head -c 400000 /dev/urandom >"$1/sub/deep/big"
+  python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(1).randbytes(400000))' >"$1/sub/deep/big"
   : >"$1/sub/deep/nothing"
   truncate -s 300000 "$1/sparse" && echo end >>"$1/sparse"
   printf '#!/bin/sh\necho ran\n' >"$1/run" && chmod 750 "$1/run"
@@ -142,7 +142,7 @@ editors() {
   point "all of it" same "$(head -n 5 "$dir/edited" | xargs)" "one two three four five"
   point "patch" bash -c "cd '$dir' && cp edited patched && sed -i 's/^6$/six/' patched && diff -u edited patched >p;
     patch -s edited <p && cmp edited patched"
-  point "sort -o onto itself" sort -R -o "$dir/edited" "$dir/edited"
+  point "sort -o onto itself" sort -r -o "$dir/edited" "$dir/edited"
   point "split and cat" bash -c "cd '$dir' && split -b 100 edited part. && cat part.* | cmp - edited && rm part.*"
 }
 

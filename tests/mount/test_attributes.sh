@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 
-mount_store nodes=3,allow_other || exit 1
+mount_store "nodes=3${allow_other:+,allow_other}" || exit 1
 chmod 755 "$work"
 cat >"$work/attributes.py" <<'END'
 import errno, os, threading
@@ -56,7 +56,7 @@ point(error_of(os.getxattr, "f", "user.two") == "ENODATA" and error_of(os.remove
 point(error_of(os.setxattr, "f", "user." + "n" * 250, b"") == "none"
       and error_of(os.setxattr, "f", "user." + "n" * 251, b"") == "ERANGE", "names up to 255 bytes")
 point(error_of(os.setxattr, "f", "other.x", b"x") == "ENOTSUP", "other namespaces are refused")
-big = os.urandom(65536)
+big = bytes(i * 7 % 251 for i in range(65536))
 os.setxattr("f", "user.big", big)
 point(os.getxattr("f", "user.big") == big, "values up to 64 KiB")
 point(error_of(os.setxattr, "f", "user.big", big + b"x") == "E2BIG", "and no longer ones")

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Goal: this repository is cloned into the mount, checked, configured and built there; what was built runs
 # there and passes tests, and a second build knows what is to be done.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-880}
 . "$(dirname "$0")/../lib/tap.sh"
 
 # Under load a node may be slow; that is not what is tested here.

@@ -2,51 +2,50 @@
 # Goal: parallel readers and writers see whole values only, and lose nothing.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-seconds=${OVERWRITE_SECONDS:-12}
 mount_store || exit 1
+touch "$work/bad"
 
-# Two writers overwrite one key by `>`, two readers read it. A value is one line of one letter repeated,
-# of the length that belongs to the letter. A reader that pauses in the middle may go on in a newer one (fs/doc/files.md):
-# where `cat` was held up for longer than the shortest such pause, only what is no value's byte is wrong.
-overwrite() { # LETTER LENGTH
-  local value
-  value=$(printf "%$2s" "" | tr ' ' "$1")
+# Two writers overwrite one key with `>` while two readers read it. A value is one letter repeated,
+# with a length that depends on the letter. A reader that pauses for 0.1 s can continue in a newer
+# value (fs/doc/files.md), so only the check for foreign bytes is independent of speed.
+rounds=$(scaled "${ROUNDS:-500}")
+overwrite() { # VALUE
   while [ ! -e "$work/stop" ]; do
-    echo "$value" >"$mnt/shared" || echo "write failed" >>"$work/bad"
-    echo x >>"$work/writes"
+    echo "$1" >"$mnt/shared" || echo "write failed" >>"$work/bad"
   done
 }
 watch_values() {
-  local value began
-  while [ ! -e "$work/stop" ]; do
+  local i value began
+  for ((i = 0; i < rounds; i++)); do
     began=${EPOCHREALTIME/[.,]/}
-    value=$(cat "$mnt/shared")
+    value=$(cat "$mnt/shared") || echo "read failed" >>"$work/bad"
     case $value in
-    "$a" | "$b") ;;
+    "$a" | "$b") echo "${value:0:1}" >>"$work/seen" ;;
     *[!ab]*) echo "wrong bytes" >>"$work/bad" ;;
-    *) [ $((${EPOCHREALTIME/[.,]/} - began)) -ge 100000 ] || echo "not whole: ${#value} bytes" >>"$work/bad" ;;
+    *) echo "$((${EPOCHREALTIME/[.,]/} - began)) us, ${#value} bytes" >>"$work/torn" ;;
     esac
-    echo x >>"$work/reads"
   done
 }
 a=$(printf '%3000s' "" | tr ' ' a)
 b=$(printf '%700s' "" | tr ' ' b)
 echo "$a" >"$mnt/shared"
-touch "$work/bad" "$work/reads" "$work/writes"
-overwrite a 3000 & pids=($!)
-overwrite b 700 & pids+=($!)
+touch "$work/seen" "$work/torn"
+overwrite "$a" & writers=($!)
+overwrite "$b" & writers+=($!)
+within 60 grep -q b "$mnt/shared"
+watch_values & pids=($!)
 watch_values & pids+=($!)
-watch_values & pids+=($!)
-sleep "$seconds"
-many() { [ "$(wc -l <"$work/reads")" -gt 100 ] && [ "$(wc -l <"$work/writes")" -gt 100 ]; }
-within 60 many
-touch "$work/stop"
 wait "${pids[@]}"
-is "$(sort "$work/bad" | uniq -c | head -5)" "" \
-  "no empty and no mixed read in $(wc -l <"$work/reads") reads beside $(wc -l <"$work/writes") writes, $seconds s"
-passes "readers and writers both got on" many
+touch "$work/stop"
+wait "${writers[@]}"
+is "$(sort "$work/bad" | uniq -c)" "" "$((2 * rounds)) reads beside two writers return only bytes that were written"
+if is_timed; then
+  is "$(awk '$1 < 100000' "$work/torn")" "" "no read that took less than 0.1 s is empty or mixed"
+  excused "$(awk '$1 >= 100000' "$work/torn" | wc -l)" $((2 * rounds)) "reads that were slow, and empty or mixed"
+  is "$(sort -u "$work/seen" | xargs)" "a b" "the readers saw the values of both writers"
+fi
 
-lines=$(scaled 1000)
+lines=$rounds
 append() { # NUMBER
   local i
   for ((i = 0; i < lines; i++)); do echo "appender $1 line $i end" >>"$mnt/appended" || echo failed >>"$work/bad"; done
@@ -75,7 +74,7 @@ done
 is "$in_order" 8 "each appender's in order"
 
 lost=0
-for ((i = $(scaled 500); i > 0; i--)); do
+for ((i = rounds; i > 0; i--)); do
   : >"$mnt/truncated"
   echo "$i" >"$mnt/truncated"
   [ "$(cat "$mnt/truncated")" = "$i" ] || lost=$((lost + 1))

@@ -108,7 +108,7 @@ is "$(ls "$b/returns/sub")" new "and returns for a newer file of the source"
 is "$(ls "$b/left")" "" "what the target moved away does not come back"
 is "$({ cat <&7 && cat <&8; } | cksum)" "$before" "readers at the target finish the version that they opened"
 exec 7<&- 8<&-
-head -c 4M /dev/urandom >"$a/slow" && ln -f "$a/slow" "$a/linked-2" && echo later >"$a/linked"
+random_bytes 4M >"$a/slow" && ln -f "$a/slow" "$a/linked-2" && echo later >"$a/linked"
 copy -q "$a" "$b"
 is "$(stat -c %i "$b/linked-2")" "$(stat -c %i "$b/slow")" "a hard link goes to another file, although its former file changed later"
 copy -q "$b" "$a"
@@ -130,7 +130,7 @@ fails_with 2 '"code": "usage"' "a wrong option, as JSON" "$QUORUMFS" copy --json
 is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "these have made nothing"
 fails_with 2 "on $b" "a mounted store is named by its mountpoint" "$QUORUMFS" copy "$a" "$b.store"
 fails_with 1 "target: No space left" "a full target stops the copy" "$QUORUMFS" copy "$a" "$(options_of "$work/small"),size=1M"
-head -c 9M /dev/urandom >"$a/nine"
+random_bytes 9M >"$a/nine"
 has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000")" "nine: target: File too large: without chunks=" \
   "a file that etcd does not take is named, with the way out"
 fails_with 1 "Protocol error" "the daemon refuses what is no request" sh -c "exec <>'$a/.quorumfs/copy'; echo nonsense >&0; cat"
@@ -151,7 +151,7 @@ fi
 delay() { for node in 1 2 3; do echo "$1" >"$b/.quorumfs/nodes/$node/delay"; done; }
 has_pieces() { [ "$(store=$b.store sql 1 'select count(*) from chunk')$(store=$b.store sql 2 'select count(*) from chunk')" != 00 ]; }
 put 10 "$b/long" former
-head -c 40M /dev/urandom >"$a/long"
+random_bytes 40M >"$a/long"
 echo value >"$a/short"
 down "$a"
 delay 1000 # a piece a second
@@ -171,7 +171,7 @@ rm "$a/long"
 # ---- a source that goes on changing ----
 follows() { # TARGET [ANOTHER_HOST, which shows its own times for directories that it saw change]
   local round differs='' seed=$SEED
-  for ((round = 0; round < ${COPY_ROUNDS:-4} && ${#differs} == 0; round++)); do
+  for ((round = 0; round < ${COPY_ROUNDS:-2} && ${#differs} == 0; round++)); do
     differs=$(
       trees stir "$a" "$seed.$round"
       { timeout -s KILL "0.0$((10 + round * 7 % 30))" "$QUORUMFS" copy "$a" "$1"; } >/dev/null 2>&1

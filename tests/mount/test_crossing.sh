@@ -2,13 +2,12 @@
 # Goal: whoever reads beside any kind of writer sees bytes that somebody wrote, and none older than the last write that
 # returned: every way to write crossed with every way to read (crossing/crossing.h). ext4 and tmpfs pass it as well, as far
 # as they promise the same, so the test itself is honest.
-# CROSSING_SECONDS=3600: so long (60). SEED=N: the lots of an earlier run.
-WATCHDOG_SECONDS=$((${WATCHDOG_SECONDS:-600} + ${CROSSING_SECONDS:-0}))
+# ROUNDS is the number of files in the main run (80). TIMED=1 also checks the promises to fast readers.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-seconds=${CROSSING_SECONDS:-60}
-lines=$(scaled 3000)
-seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
+rounds=$(scaled "${ROUNDS:-80}")
+few=$(((rounds + 9) / 10))
+lines=$(scaled 1000)
 crossing=${QUORUMFS%/*}/tests/mount/crossing/crossing
 
 # crosses NAME DIRECTORY OPTIONS...
@@ -16,7 +15,8 @@ crosses() {
   local name=$1 dir=$2
   shift 2
   mkdir -p "$dir"
-  if "$crossing" --seed "$seed" "$@" "$dir" >"$work/result" 2>"$work/wrong"; then
+  if "$crossing" --seed "$SEED" ${TIMED:+--timed} "$@" "$dir" >"$work/result" 2>"$work/wrong"; then
+    grep '^# excused' "$work/result"
     ok "$name: $(tail -n 1 "$work/result")"
   else
     not_ok "$name" "$(cat "$work/result" && head -c 20000 "$work/wrong")"
@@ -35,8 +35,8 @@ echo old >"$mnt/stopped"
 bash -c 'exec >"$1" && echo half && kill -STOP $$' bash "$mnt/stopped" &
 stopped=$!
 
-crosses "a file opened beside unlink is whole" "$mnt/crossed" --seconds "$(scaled 5)" --writer unlink --size 900
-crosses "no reader beside truncate sees more than the end of a page cleared" "$mnt/crossed" --seconds "$(scaled 5)" --writer truncate
+crosses "a file opened beside unlink is whole" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
+crosses "no reader beside truncate sees more than the end of a page cleared" "$mnt/crossed" --rounds "$few" --writer truncate
 
 # Lines of three at once, and four who follow them from the beginning.
 : >"$mnt/log"
@@ -67,9 +67,9 @@ for i in 1 2 3 4; do
 done
 is "$(cat "$work/differences")" "" "and tail -f shows each of them once"
 
-crosses "what is written in every way is read in every way" "$mnt/crossed" --seconds "$seconds" --quorumfs "$QUORUMFS"
+crosses "what is written in every way is read in every way" "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
 shows_half() { [ "$(cat "$mnt/stopped")" = half ]; }
-within 30 shows_half # it takes 10 s, and a smaller run comes here sooner
+within 60 shows_half # it takes 10 s, and a smaller run comes here sooner
 is "$(cat "$mnt/stopped")" half "the value before a \`>\` that stands still is given up after a while"
 kill -KILL "$stopped"
 wait "$stopped" 2>/dev/null
@@ -78,16 +78,16 @@ wait "$stopped" 2>/dev/null
 unmount_store
 preload slowfuse.so QFS_SLOW_ONE_IN='${ONE_IN-16}' QFS_SLOW_US=4000 QFS_SLOW_ANSWER='${ANSWER-0}'
 ONE_IN=2 ANSWER=32 mount_store || exit 1
-crosses "who truncates again and again harms no reader, however late the daemon is" "$mnt/crossed" --seconds "$(scaled 6)" \
+crosses "who truncates again and again harms no reader, however late the daemon is" "$mnt/crossed" --rounds "$few" \
   --writer replace-rdwr --reader sendfile,kept,map-kept --size 20
 unmount_store
 mount_store || exit 1
-crosses "a daemon that is held up shows nobody anything else" "$mnt/crossed" --seconds "$((seconds / 4))" --quorumfs "$QUORUMFS"
+crosses "a daemon that is held up shows nobody anything else" "$mnt/crossed" --rounds $((3 * few)) --quorumfs "$QUORUMFS"
 
 ! is_over_etcd || finish # the rest does not use the mount
-crosses "ext4, or what the temporary directory is on, gives what it promises" "$work/ordinary" --seconds 8 --ordinary
+crosses "ext4, or what the temporary directory is on, gives what it promises" "$work/ordinary" --rounds $((2 * few)) --ordinary
 if [ "$(stat -f -c %T /dev/shm 2>/dev/null)" = tmpfs ] && shm=$(mktemp -d -p /dev/shm); then
-  crosses "so does tmpfs" "$shm" --seconds 8 --ordinary
+  crosses "so does tmpfs" "$shm" --rounds $((2 * few)) --ordinary
   rm -rf "$shm"
 else
   skip "so does tmpfs" "there is none in /dev/shm"

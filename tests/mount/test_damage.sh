@@ -25,24 +25,20 @@ remember_owners
 cp "$db-data" "$work/old.data"
 cp "$db" "$work/old.db" # while the log is still short: an older copy, to be put in place later
 
-# Readers and a writer in the background; a reader that gets an error or a byte that was never written says so. Who pauses in
-# the middle of a value may go on in a newer one (fs/doc/files.md): then any round of the key will do.
-is_of_rounds() { # KEY FILE: but for the lines where one version goes over into another
-  [ "$(stat -c %s "$2")" -eq 307200 ] && [ "$(grep -avE "^$1 of round [0-9]+ \$" "$2" | wc -c)" -le 200 ]
-}
+# Two readers and a writer run in the background. The writer uses `quorumfs put`, after which an open
+# descriptor keeps its version, so each read must return exactly one value, however slow it is.
 reader() { # SEED
-  local i round began
-  RANDOM=$1
+  local i round
+  RANDOM=$((SEED + $1))
   while [ ! -e "$work/stop" ]; do
     i=$((RANDOM % keys))
-    began=${EPOCHREALTIME/[.,]/}
     cat "$mnt/k$i" >"$work/got-$1" || { echo "k$i: cat failed"; continue; }
     round=$(head -c 100 "$work/got-$1" | sed -n '1s/.* of round \([0-9]*\) .*/\1/p')
     cmp -s "$work/got-$1" <(value $i "${round:-0}") ||
-      { [ $((${EPOCHREALTIME/[.,]/} - began)) -ge 100000 ] && is_of_rounds "$i" "$work/got-$1"; } ||
       echo "k$i: wrong bytes: $(head -c 80 "$work/got-$1" | tr -d '\n')"
     ls "$mnt" >"$work/list-$1" || echo "ls failed"
     [ "$(wc -l <"$work/list-$1")" -eq "$keys" ] || echo "ls shows $(wc -l <"$work/list-$1") keys"
+    sleep 0.02
   done
 }
 writer() {
@@ -52,6 +48,7 @@ writer() {
       value $i $round >"$work/value"
       "$QUORUMFS" put "$mnt/k$i" - <"$work/value" >"$work/put" || echo "put k$i failed: $(cat "$work/put")"
       [ ! -e "$work/stop" ] || break
+      sleep 0.02
     done
     round=$((round + 1))
   done
@@ -70,7 +67,6 @@ unload() { # NAME
   wait "${readers[@]}"
   is "$(cat "$work"/wrong-*)" "" "$1: no reader got an error or a wrong byte"
 }
-drop_caches() { echo 3 >/proc/sys/vm/drop_caches 2>/dev/null || true; }
 # Rows mended plus replicas rebuilt: what `status` counts.
 repaired() { echo $(($(status_number mended_records) + $(status_number mended_chunks) + $(status_number replicas_rebuilt))); }
 more_than() { [ "$(repaired)" -gt "$1" ]; }
@@ -91,7 +87,7 @@ comes_back() { # NAME BEFORE
 
 garbage() { # FILE: over its middle third
   local blocks=$(($(stat -c %s "$1") / 4096))
-  dd if=/dev/urandom of="$1" bs=4096 seek=$((blocks / 3)) count=$((blocks / 3)) conv=notrunc status=none
+  random_bytes $(((blocks / 3) * 4))K | dd of="$1" bs=4096 seek=$((blocks / 3)) conv=notrunc status=none
 }
 mended() { echo $(($(status_number mended_records) + $(status_number mended_chunks))); }
 while_running() { # NAME COMMAND...
@@ -99,9 +95,9 @@ while_running() { # NAME COMMAND...
   shift
   before=$(repaired) rows=$(mended)
   load
-  drop_caches
+  drop_mount_caches "$mnt"
   "$@"
-  drop_caches
+  drop_mount_caches "$mnt"
   comes_back "$name" "$before"
   passes "$name: the rows that were mended are counted ($(($(mended) - rows)))" test "$(mended)" -gt "$rows"
 }
@@ -136,7 +132,7 @@ agreement 3 "bits of records: all owners hold the same"
 before=$(status_number mended_chunks) runs=$(scrubs)
 load
 flip chunk "rowid % 2 = 0"
-drop_caches
+drop_mount_caches "$mnt"
 more_chunks() { [ "$(status_number mended_chunks)" -gt "$before" ]; }
 within 60 more_chunks && ok "bits of chunks: mended row by row" || not_ok "bits of chunks: mended row by row" "$(cat "$control/status")"
 within 60 scrubbed_since $((runs + 1))

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Goal: a disk under one node that fills up, fails or is read-only is that node's failure alone: everything goes on, and
 # the node returns by itself once its disk is well.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-600}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 keys=30
-head -c 300000 /dev/urandom >"$work/value"
+random_bytes 300000 >"$work/value"
 
 write_large() { # FIRST LAST
   local i

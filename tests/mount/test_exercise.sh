@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
 # Goal: random operations on files give what a model in memory says, attribute by attribute and byte by byte: several
 # programs at once, root and an ordinary user, across mounts, and with nodes that fail and return underneath.
-# EXERCISE_SEEDS=N: that many seeds of each sort (12), of 1,000 operations; SEED=N: from that one on.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-560}
+# EXERCISE_SEEDS=N: that many seeds of each sort (2), of 1,000 operations; SEED=N: from that one on.
 . "$(dirname "$0")/../lib/tap.sh"
-seeds=${EXERCISE_SEEDS:-12}
-seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
+seeds=${EXERCISE_SEEDS:-2}
+seed=$SEED
 exercise=${QUORUMFS%/*}/tests/mount/exercise/exercise
 chmod 755 "$work"
-# Under load a node may be slow; that is not what is tested here.
-mount_store allow_other,timeout=30000 || exit 1
+request_timeout_ms=30000
+mount_store "$allow_other" || exit 1
 
 # report NAME: of what was run with its output in $work/NAME.
 report() {

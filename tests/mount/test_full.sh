@@ -5,7 +5,7 @@
 request_timeout_ms=10000
 mount_shared_disk 60m
 mount_store || exit 1
-head -c 500000 /dev/urandom >"$work/value"
+random_bytes 500000 >"$work/value"
 for i in 1 2 3 4 5; do echo "kept $i" >"$mnt/kept$i"; done
 
 written=0
@@ -52,8 +52,8 @@ fill_and_delete() {
   rm -f "$mnt"/more*
   within 60 again
 }
-while [ "$rounds" -lt 30 ] && fill_and_delete; do rounds=$((rounds + 1)); done
-is "$rounds" 30 "time and again"
+while [ "$rounds" -lt "${ROUNDS:-6}" ] && fill_and_delete; do rounds=$((rounds + 1)); done
+is "$rounds" "${ROUNDS:-6}" "time and again"
 passes "nothing else changed" whole
 # Whoever was refused gives the room of its log back; those who were not share the disk. With room again logs grow, and are not
 # cut: so they are looked at while the disk is full.

@@ -5,8 +5,8 @@
 request_timeout_ms=3000
 mount_disks 3 64m
 mount_store "$options" || exit 1
-head -c 200000 /dev/urandom >"$work/long"
-head -c 10000 /dev/urandom >"$work/short"
+random_bytes 200000 >"$work/long"
+random_bytes 10000 >"$work/short"
 is_failed() { case $(state "$1") in failed:*) ;; *) return 1 ;; esac; }
 fill() { head -c 100000000 /dev/zero >"$work/disk$1/ballast" 2>/dev/null; }
 
@@ -78,7 +78,7 @@ unmount_store
 rm -rf "$work"/disk?/qfs/*
 store=$work/store3
 mount_store "nodes=3,history=0,node1=$work/disk1/qfs/a,node2=$work/disk2/qfs/b,node3=$work/disk3/qfs/c" || exit 1
-head -c 1000000 /dev/urandom >"$work/mega"
+random_bytes 1000000 >"$work/mega"
 for ((i = 0; i < 45; i++)); do cp "$work/mega" "$mnt/mega$i"; done
 within 60 is_settled
 for node in 1 3; do fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"; done

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 5 48m
-head -c 3000000 /dev/urandom >"$work/long"
+random_bytes 3000000 >"$work/long"
 is_healthy() { grep -q ^HEALTHY "$mnt/.quorumfs/status"; }
 
 mount_store "$options" || exit 1

@@ -5,7 +5,7 @@
 request_timeout_ms=10000
 mount_disks 5 60m
 mount_store "$options" || exit 1
-head -c 100000000 /dev/urandom >"$work/film"
+random_bytes 100000000 >"$work/film"
 
 full() { fails_with 1 "No space left on device" "$1" limited 60 cp "$work/film" "$mnt/film"; }
 full "a file that is larger than a disk does not fit"

@@ -2,7 +2,7 @@
 # Goal: names of keys stay where directories close them off, and no output of ours carries what a terminal would obey.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store allow_other || exit 1
+mount_store "$allow_other" || exit 1
 chmod 755 "$work"
 
 control=$mnt/.quorumfs

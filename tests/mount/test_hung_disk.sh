@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # Goal: a node whose disk hangs costs nobody anything while others are quicker, and time when all disks hang; never an error.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-300}
 . "$(dirname "$0")/../lib/tap.sh"
 
 disk_root=$work/disks

@@ -41,7 +41,7 @@ mkdir -p /backing /disk2
 mount -t tmpfs none /backing
 mkdir /backing/kv
 mount --bind /backing /disk2
-head -c 1000000 /dev/urandom >~/long
+random_bytes 1000000 >~/long
 quorumfs mount -q -c -o node2=/disk2/kv/node2 ~/kv || exit 1
 echo blue >~/kv/colour
 cp ~/long ~/kv/long
@@ -63,7 +63,7 @@ incident "3. Too few nodes are up" "^CANNOT WRITE: .* are down"
 do_as_status_says
 over "three away"
 
-head -c 20000000 /dev/urandom >~/larger
+random_bytes 20000000 >~/larger
 for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
 has "$(cat "$work/said")" "No space left on device" "the disks fill up"
 passes "status tells that long writes fail" within 60 says "^DEGRADED: .* nearly full, and long writes may fail"
@@ -116,7 +116,7 @@ quorumfs mount -q ~/kv
 failure "7. A disk is not mounted" "its directory is missing"
 over "a new disk"
 
-dd if=/dev/urandom of="$stores/default/node-3/replica.db" bs=4096 count=100 conv=notrunc status=none
+random_bytes 400K | dd of="$stores/default/node-3/replica.db" bs=4096 conv=notrunc status=none
 passes "the damage is noticed when the replica is used" within 60 use "set aside as replica.damaged"
 within 60 is_healthy
 incident "8. A replica was overwritten" "set aside as replica.damaged"

@@ -56,7 +56,7 @@ END
 )" "file
 EAGAIN" "a file that lost its name to another one has no timestamp to tell"
 for size in 3000 100000; do
-  is "$(python3 "$top/tests/mount/one_version.py" "$QUORUMFS" "$mnt/hot" 5 "$size" 2> >(sed 's/^/# /' >&2))" "" \
+  is "$(python3 "$top/tests/mount/one_version.py" "$QUORUMFS" "$mnt/hot" "$(scaled 200)" "$size" 2> >(sed 's/^/# /' >&2))" "" \
     "beside writers of all kinds value and timestamp belong together, $size bytes"
 done
 

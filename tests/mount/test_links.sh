@@ -116,9 +116,10 @@ print(*wrong, *[v for v in values.values() if len(v) > 1])
 END
 }
 wrong=
-for round in $(seq "$(scaled 8)"); do
+for round in $(seq "$(scaled "${ROUNDS:-4}")"); do
   (
     cd "$mnt/k" || exit 1
+    RANDOM=$((SEED + round))
     for ((i = 0; i < 400; i++)); do
       a=$((RANDOM % 4)) b=$((RANDOM % 4))
       case $((RANDOM % 5)) in
@@ -139,7 +140,7 @@ for round in $(seq "$(scaled 8)"); do
 done
 is "$wrong" "" "killed in the middle of linking, names and counts agree"
 rm -rf "$mnt/k"
-is "$(python3 "$top/tests/mount/beside.py" names "$mnt/n" "$(scaled 8000)" 2>&1)" "" "a file that has lost one of two names is given another, beside others that look at it"
+is "$(python3 "$top/tests/mount/beside.py" names "$mnt/n" "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" "" "a file that has lost one of two names is given another, beside others that look at it"
 passes "everything is removed" rm -rf "$mnt/n" "$mnt/t" "$mnt/t.rsync" "$mnt/t.more" "$mnt/g" "$mnt/g2" "$mnt/beside"
 has_nodes "records of files without names" || finish
 within 60 no_records "dir = '/link'"

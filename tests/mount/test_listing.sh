@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Goal: a directory of very many keys is listed completely and without repeats in constant memory, also while entries come
-# and go, and rm -rf of it misses nothing. ENTRIES=1000000: so many (50,000).
-entries=${ENTRIES:-50000}
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-$((500 + entries / 200))}
+# and go, and rm -rf of it misses nothing. ENTRIES is the number of keys (12,000).
+entries=${ENTRIES:-12000}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
+cached_names=$((entries < 2500 ? 1000 : entries < 50000 ? entries * 2 / 5 : 20000))
 load_store "$entries" || exit 1
-mount_store cached_names=20000 || exit 1
+mount_store "cached_names=$cached_names" || exit 1
 dir=$mnt/load/000
 resident_kib() { sed -n 's/^VmRSS:[^0-9]*\([0-9]*\) kB/\1/p' "/proc/$daemon/status"; }
 
@@ -76,6 +76,6 @@ passes "misses nothing" test ! -e "$dir"
 mkdir "$dir"
 is "$(ls -A "$dir")" "" "and a new directory of that name is empty"
 unmount_store
-mount_store cached_names=20000 || exit 1
+mount_store "cached_names=$cached_names" || exit 1
 is "$(ls -A "$dir")" "" "also at the next mount"
 finish

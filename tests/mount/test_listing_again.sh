@@ -39,7 +39,7 @@ cd "$dir" || exit 1
 printf 'more' >>f2
 "$QUORUMFS" put "$dir/f3" "by command" >/dev/null
 chmod 600 f4
-chown 12345:12346 f5
+! is_root || chown 12345:12346 f5
 touch -d "2001-02-03 04:05:06.789" f6
 setfacl -m u:12345:rw f7
 setfacl -b f1
@@ -56,22 +56,22 @@ shown >"$work/third"
 exec 9>&-
 cd / || exit 1
 line() { grep " $1\$" "$work/third" | awk '{ print $1, $2, $3, $4, $5 }'; }
-is "$(line f1)" "-rw-r--r-- 1 0 0 2" "an access list that was removed"
-is "$(line f2)" "-rw-r--r-- 1 0 0 6" "a value that was appended to"
-is "$(line f3)" "-rw-r--r-- 1 0 0 10" "a value that was put by command"
-is "$(line f4)" "-rw------- 1 0 0 2" "a mode"
-is "$(line f5)" "-rw-r--r-- 1 12345 12346 2" "an owner"
+me="$(id -u) $(id -g)"
+is "$(line f1)" "-rw-r--r-- 1 $me 2" "an access list that was removed"
+is "$(line f2)" "-rw-r--r-- 1 $me 6" "a value that was appended to"
+is "$(line f3)" "-rw-r--r-- 1 $me 10" "a value that was put by command"
+is "$(line f4)" "-rw------- 1 $me 2" "a mode"
+needs_root "an owner" && is "$(line f5)" "-rw-r--r-- 1 12345 12346 2" "an owner"
 has "$(grep ' f6$' "$work/third")" "2001-02-03 04:05:06.789" "a time"
-has "$(line f7)" "+ 1 0 0 2" "a new access list"
+has "$(line f7)" "+ 1 $me 2" "a new access list"
 is "$(line f8)$(line f9)$(line f11)$(line f12)" "" "names that were taken away, also by command"
-is "$(line f10), $(line linked)" "-rw-r--r-- 2 0 0 3, -rw-r--r-- 2 0 0 3" "a second name"
-is "$(line new)" "-rw-r--r-- 1 0 0 10" "a name that was made by command"
-is "$(line f14)" "-rw-r--r-- 1 0 0 12345" "a size"
-is "$(line f15)" "drwxr-xr-x 1 0 0 0" "a directory in place of a file"
+is "$(line f10), $(line linked)" "-rw-r--r-- 2 $me 3, -rw-r--r-- 2 $me 3" "a second name"
+is "$(line new)" "-rw-r--r-- 1 $me 10" "a name that was made by command"
+is "$(line f14)" "-rw-r--r-- 1 $me 12345" "a size"
+is "$(line f15)" "drwxr-xr-x 1 $me 0" "a directory in place of a file"
 
 shown >"$work/known"
-sync -f "$mnt"
-echo 2 >/proc/sys/vm/drop_caches
+unmount_store && mount_store || exit 1
 shown >"$work/fresh"
 is "$(diff "$work/known" "$work/fresh")" "" "the list is the one that a kernel without memory gets"
 
@@ -80,8 +80,7 @@ is "$(diff "$work/known" "$work/fresh")" "" "the list is the one that a kernel w
 at_full_size "names that are read ahead" || finish
 mkdir "$mnt/ahead"
 (cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)
-sync -f "$mnt"
-echo 2 >/proc/sys/vm/drop_caches
+unmount_store && mount_store || exit 1
 cat >"$work/ahead.py" <<'END'
 import os, subprocess, sys, time
 program, top = sys.argv[1:]

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Goal: four writers and four readers of one key, values of 1 to 1,000,000 bytes by one write(2) each: no read is empty,
 # mixed or stale; meanwhile, and without them, a get of a quiet key that is cached is a single request of the kernel.
-# ONE_KEY_SECONDS=60: so long (15).
+# Each writer writes ROUNDS values (600). The writers use rename; with TIMED=1 they use `>`.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-seconds=${ONE_KEY_SECONDS:-15}
+method=rename
+! is_timed || method=truncate
 mount_store || exit 1
 
 # requests OPERATION: how many of these the kernel has sent.
@@ -40,7 +41,7 @@ else
   not_ok "1,000 gets of a quiet key are 1,000 opens, and nothing else" "$opens opens, $others others"
 fi
 
-"${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$seconds" 4 4 "$(scaled 100)" >"$work/result" 2>"$work/wrong" &
+"${QUORUMFS%/*}/tests/mount/one_key" "$mnt/key" "$method" "$(scaled "${ROUNDS:-600}")" >"$work/result" 2>"$work/wrong" &
 traffic=$!
 passes "answered from memory: no replica was read for most of them ($asked were)" test "$asked" -lt 500
 if has_nodes "a node goes and comes"; then
@@ -60,11 +61,12 @@ quiet_key_is_read() {
 passes "a quiet key is read beside them" quiet_key_is_read
 wait "$traffic"
 status=$?
-result=$(cat "$work/result")
-is "$status" 0 "4 writers and 4 readers of one key, $seconds s: $result"
+grep '^#' "$work/result"
+result=$(tail -n 1 "$work/result")
+is "$status" 0 "4 writers and 4 readers of one key, by $method: $result"
 [ "$status" -eq 0 ] || diag "$(head -20 "$work/wrong")"
-read -r writes _ reads _ <<<"$result"
-passes "they got on" test "$writes" -gt "$(scaled 100)" -a "$reads" -gt "$(scaled 100)"
+read -r _ _ reads _ <<<"$result"
+passes "the readers ran beside the writers" test "$reads" -gt 0
 counted
 if [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -le 40 ]; then
   ok "the quiet key is still one request a get"

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 export keys=30
-head -c 9000 /dev/urandom >"$work/value"
+random_bytes 9000 >"$work/value"
 
 is_failed() { case $(state "$1") in failed:*) ;; *) return 1 ;; esac; }
 fill() { # DIRECTORY: to the last block
@@ -85,7 +85,7 @@ for bytes in 0 4096; do
   within 60 has_log
   while_running "the log is cut to $bytes bytes" truncate -s "$bytes" "$dir/replica.db-wal"
 done
-for i in {1..20}; do cp "$work/value" "$mnt/long$i" && head -c 200000 /dev/urandom >>"$mnt/long$i"; done
+for i in {1..20}; do cp "$work/value" "$mnt/long$i" && random_bytes 200000 >>"$mnt/long$i"; done
 within 60 is_settled
 while_running "the file with the bytes of chunks is cut" truncate -s 4096 "$dir/replica.db-data"
 endless='with recursive c(x) as (select 1 union all select x + 1 from c) select max(x) from c'

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goal: automatic moments give way before a write fails; snapshots stay, are named, and can be ended on a full disk.
-# OVERWRITE_SECONDS=300 runs it for minutes.
+# ROUNDS is the number of overwrites (100).
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_shared_disk 120m
@@ -18,16 +18,16 @@ fill() { # PREFIX: prints how many fitted
 # --- history gives way ---
 set_state 5 down
 overwrite() { # FLAGS OF DD
-  local until=$((SECONDS + ${OVERWRITE_SECONDS:-12}))
-  while [ $SECONDS -lt $until ]; do
+  local i
+  for ((i = 0; i < ${ROUNDS:-100}; i++)); do
     dd if="$work/value" of="$mnt/hot" bs=1M status=none "$@" || return 1
     sleep 0.05
   done
 }
 overwrite
 is $? 0 "one key of 1 MB is overwritten on a small disk, with a node down: no ENOSPC"
-overwrite_in_place() { # a slow machine takes longer for as many moments as fill the disk
-  for _ in 1 2 3 4 5 6 7 8; do
+overwrite_in_place() { # until the moments have filled the disk
+  for _ in {1..20}; do
     overwrite conv=notrunc || return 1
     ! grep -q "automatic moments end" "$work/log" || break
   done

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Goal: programs that people use work in the mount as on any filesystem, for root and for an ordinary user: tar, rsync, cp,
 # git, sqlite3 in both modes, vim, make and the compiler, xargs -P, python, find, du, rm (programs.sh).
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-560}
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
-mount_store allow_other || exit 1
+mount_store "$allow_other" || exit 1
 cp "$(dirname "$0")/programs.sh" "$work/programs.sh"
 
 # report WHO: turns the lines of programs.sh into points.
@@ -23,12 +22,12 @@ report() {
 }
 before=0
 mkdir "$mnt/own" "$work/own"
-report "owner" < <(bash "$work/programs.sh" "$mnt/own" "$work/own" 2>&1)
+report "owner" < <(bash "$work/programs.sh" "$mnt/own" "$work/own" "${FILES:-1000}" 2>&1)
 if [ "$(id -u)" -eq 0 ]; then
   before=$points
   mkdir "$mnt/user" "$work/user"
   chown 65534:65534 "$mnt/user" "$work/user"
-  report "user" < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" 1000 2>&1)
+  report "user" < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" 400 2>&1)
 else
   skip "an ordinary user beside root" "only root can become somebody else"
 fi

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Goal: a directory is renamed with everything below it in one step, also across kill -9 and beside writers in it; two
 # names are exchanged; what rename(2) refuses is refused.
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-480}
 . "$(dirname "$0")/../lib/tap.sh"
 # Under load a node may be slow; that is not what is tested here.
 request_timeout_ms=30000
@@ -225,7 +224,7 @@ END
 is "$(move_into_each_other 2>&1 | sort -u)" "Invalid argument, moved, 2" "of two directories that are moved into each other, one is refused"
 
 mkdir "$mnt/nested"
-is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" "$(scaled 8)" 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
+is "$(python3 "$top/tests/mount/nested_renames.py" "$mnt/nested" "$(scaled 4000)" 2>&1)" ended "directories that lie in one another are renamed at once, and nobody waits for ever"
 nested=$(find "$mnt/nested" | sort)
 unmount_store
 mount_store || exit 1

@@ -2,7 +2,6 @@
 # Goal: a directory with many names is renamed like one with ten, and is whole under one name after kill -9 at any moment.
 # NAMES says how many. Times are told, and not judged.
 names=${NAMES:-10000}
-: "${WATCHDOG_SECONDS:=$((600 + names / 200))}"
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=20000
 mount_store || exit 1

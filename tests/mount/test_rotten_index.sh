@@ -3,7 +3,7 @@
 # no repair takes the last good copy away. Of records and of chunks; at two holders, and at the only one that is up.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
-head -c 300000 /dev/urandom >"$work/value"
+random_bytes 300000 >"$work/value"
 
 rot() { # TABLE NODE STEP: adds STEP to a byte in the key of one entry of the table's index
   python3 - "$1" "$store/node-$2/replica.db" "$3" <<'END'

@@ -7,6 +7,7 @@ request_timeout_ms=30000
 mount_store || exit 1
 cat >"$work/semantics.py" <<'END'
 import ctypes, errno, fcntl, io, mmap, os, select, signal, socket, struct, subprocess, sys, tarfile, threading, time
+from timed import TIMED, Stopwatch, first_fast_result
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long]
@@ -80,14 +81,18 @@ def new_files_are_not_asked_for():
     os.rmdir("asked")
 
 
-def made_and_written():
-    """None: this machine paused for so long that the file may have been stored empty."""
-    began = time.monotonic()
-    got = changes(write, "new", b"n")
-    if len(got) == 1 or time.monotonic() - began < 1:
-        return got
+def timed_point(attempt, limit_seconds, is_right, name):
+    """A check that holds only for a fast caller; see tests/lib/timed.py."""
+    if TIMED:
+        result = first_fast_result(attempt, limit_seconds)
+        point(result is not None and is_right(result), name, repr(result)[:200])
+
+
+def made_and_written(stopwatch):
+    with stopwatch:
+        got = changes(write, "new", b"n")
     os.unlink("new")
-    return None
+    return got
 
 
 def puts():
@@ -101,7 +106,7 @@ def puts():
     fd = os.open("k", os.O_WRONLY)
     point(changes(os.pwrite, fd, b"in place", 1000000) == ["put k"], "a write in place is one put")
     os.close(fd)
-    point(unless_paused(made_and_written) == ["put new"], "making a file and writing it is one put")
+    timed_point(made_and_written, 1, lambda got: got == ["put new"], "making a file and writing it is one put")
     if not os.environ.get("OVER_ETCD"):
         new_files_are_not_asked_for()
     before = len(events())
@@ -210,58 +215,45 @@ def numbers():
     os.mkdir("dir/sub")
     state = os.stat("dir")
     point((state.st_size, state.st_nlink, state.st_blocks) == (0, 1, 0), "a directory has no size, and 1 as its count of links")
-    print("number", a, flush=True)
 
 
 def linux_has_direct_maps():
     return tuple(int(part) for part in os.uname().release.split(".")[:2]) >= (6, 6)
 
 
-def pinned_once(flags=os.O_TRUNC):
-    """Who opens beside a `>` under way, or beside one that appends, reads the old value whole. None: this machine paused in between."""
+def pinned_once(stopwatch, flags=os.O_TRUNC):
+    """A reader that opens the file while a writer has it open reads the whole old value."""
     size = 1000000 // SMALLER
     old, new = b"o" * 3 * size, b"n" * size
     write("pin", old)
     writer = os.open("pin", os.O_WRONLY | flags)
-    began = time.monotonic()
-    reader = os.open("pin", os.O_RDONLY)
-    got = os.read(reader, size)
-    if flags == os.O_TRUNC:
-        os.write(writer, new)
-    else:
-        write("pin", new)
-    others = read("pin")
-    while True:
-        piece = os.read(reader, size)
-        if not piece:
-            break
-        got += piece
-    took = time.monotonic() - began
+    with stopwatch:
+        reader = os.open("pin", os.O_RDONLY)
+        got = os.read(reader, size)
+        if flags == os.O_TRUNC:
+            os.write(writer, new)
+        else:
+            write("pin", new)
+        others = read("pin")
+        while piece := os.read(reader, size):
+            got += piece
     again = os.pread(reader, 2000000, 0)
     os.close(writer)
     os.close(reader)
-    if took > 0.5:
-        return None
     return got == old and again == new and others == new
 
 
-def made_once():
-    """Who opened a new file before its first write reads that when it is there. None: the file was stored empty meanwhile."""
-    began = time.monotonic()
-    writer = os.open("made once", WHOLE)
-    reader = os.open("made once", os.O_RDONLY)
-    os.write(writer, b"first")
-    got = os.read(reader, 9)
-    took = time.monotonic() - began
+def made_once(stopwatch):
+    """A reader that opened a new file before its first write reads that write."""
+    with stopwatch:
+        writer = os.open("made once", WHOLE)
+        reader = os.open("made once", os.O_RDONLY)
+        os.write(writer, b"first")
+        got = os.read(reader, 9)
     for opened in writer, reader:
         os.close(opened)
     os.unlink("made once")
-    return got == b"first" if took < 0.5 else None
-
-
-def unless_paused(once):
-    """The first result that is not None."""
-    return next((result for result in (once() for _ in range(50)) if result is not None), None)
+    return got == b"first"
 
 
 def readers():
@@ -276,10 +268,9 @@ def readers():
     point(got == [b"old", b"new", 3, b"new", b"moved over it"],
           "who has a file open sees what `>` puts, and not what is renamed over it", got)
     os.close(reader)
-    result = unless_paused(pinned_once)
-    point(result is True, "who opens beside a `>` under way reads the old value to its end, then the new one", result)
-    result = unless_paused(lambda: pinned_once(os.O_APPEND))
-    point(result is True, "so does who opens beside one that appends, when a `>` follows", result)
+    timed_point(pinned_once, 0.5, bool, "who opens beside a `>` under way reads the old value to its end, then the new one")
+    timed_point(lambda stopwatch: pinned_once(stopwatch, os.O_APPEND), 0.5, bool,
+                "so does who opens beside one that appends, when a `>` follows")
     write("pin", b"old")
     writer = os.open("pin", os.O_WRONLY | os.O_TRUNC)
     reader = os.open("pin", os.O_RDONLY)
@@ -321,24 +312,23 @@ def another_pass_beside_a_writer():
     point(seen == [b"new"] * 4, "who reads from the beginning again sees what a `>` has written so far", seen)
 
 
-def pass_once(size, between):
-    """A later pass of a reader that pins, with a `>` and then `between` in its middle. None: this machine paused."""
+def pass_once(stopwatch, size, between):
+    """A later pass of a reader that pins, with a `>` and then `between` in its middle."""
     write("pass", b"o" * size)
     writer = os.open("pass", os.O_WRONLY | os.O_APPEND)
     reader = os.open("pass", os.O_RDONLY)
     os.close(writer)
     while os.read(reader, size):
         pass
-    began = time.monotonic()
-    got = os.pread(reader, 10, 0)
-    write("pass", b"n" * 50)
-    between(reader)
-    got += os.pread(reader, size, 10)
-    took = time.monotonic() - began
+    with stopwatch:
+        got = os.pread(reader, 10, 0)
+        write("pass", b"n" * 50)
+        between(reader)
+        got += os.pread(reader, size, 10)
     between(reader)
     behind_the_end = os.pread(reader, size, 50)
     os.close(reader)
-    return got == b"o" * size and behind_the_end == b"" if took < 0.5 else None
+    return got == b"o" * size and behind_the_end == b""
 
 
 def later_passes():
@@ -347,30 +337,31 @@ def later_passes():
             return view[:]
 
     for between, name in ((lambda fd: None, "a later pass reads one version, too"), (look_at_mapping, "whatever is mapped meanwhile")):
-        results = [unless_paused(lambda: pass_once(size, between)) for size in (100, 20000, 1500000)]
-        point(results == [True] * 3, name, results)
+        for size in 100, 20000, 1500000:
+            timed_point(lambda stopwatch: pass_once(stopwatch, size, between), 0.5, bool, f"{name} ({size} bytes)")
 
 
-def two_writers_once():
-    """What a reader gets who begins after one `>` has written, and waits while another one writes. None: this machine paused."""
+def two_writers_once(stopwatch):
+    """What a reader gets who begins after one `>` has written, and waits while another one writes."""
     write("two", b"oldest")
     first, second = (os.open("two", os.O_WRONLY | os.O_TRUNC) for _ in range(2))
     os.write(first, b"first")
     got = []
     reader = threading.Thread(target=lambda: got.append(read("two")))
-    began = time.monotonic()
-    reader.start()
-    time.sleep(0.005)
-    os.write(second, b"second")
-    os.close(first)
-    reader.join()
+    with stopwatch:
+        reader.start()
+        time.sleep(0.005)
+        os.write(second, b"second")
+        os.close(first)
+        reader.join()
     os.close(second)
-    return got[0] if time.monotonic() - began < 0.5 else None
+    return got[0]
 
 
 def two_writers():
-    got = {unless_paused(two_writers_once) for _ in range(10)}
-    point(got <= {b"first", b"second"}, "a second `>` of one write brings no value back that the first has replaced", got)
+    for _ in range(10):
+        timed_point(two_writers_once, 0.5, lambda got: got in (b"first", b"second"),
+                    "a second `>` of one write brings no value back that the first has replaced")
 
 
 def replaced_before_the_first_read():
@@ -394,32 +385,28 @@ for letter in b"ab":
 """
 
 
-def half_there():
-    """What is seen of a value of two writes between them: by who opens the file, and after somebody else has appended. None: this
-    machine paused for as long as the old version is kept."""
+def half_there(stopwatch):
+    """What is seen of a value of two writes between them: by who opens the file, and after somebody else has appended."""
     write("half", b"o" * 300000)
     writer = subprocess.Popen([sys.executable, "-c", STOPS_HALFWAY, "half"])
     os.waitpid(writer.pid, os.WUNTRACED)
-    began = time.monotonic()
-    got = [read("half"), read("half")]
-    took = time.monotonic() - began
+    with stopwatch:
+        got = [read("half"), read("half")]
     write("half", b"!", os.O_WRONLY | os.O_APPEND)
     got.append(read("half"))
     writer.send_signal(signal.SIGCONT)
     writer.wait()
     got.append(read("half"))
-    return None if took > 5 else got
+    return got
 
 
 def values_of_several_writes():
-    got = None
-    while got is None:
-        got = half_there()
     first, both = b"a" * 70000, b"a" * 70000 + b"b" * 70000
-    seen = [(len(value), value[:1]) for value in got]
-    point(got[:2] == [b"o" * 300000] * 2 and got[3] == both,
-          "who opens beside a `>` of several writes reads the old value until the file is closed", seen)
-    point(got[2] == first + b"!", "but what somebody else appends meanwhile is seen at once", seen)
+    timed_point(half_there, 5, lambda got: got[:2] == [b"o" * 300000] * 2,
+                "who opens beside a `>` of several writes reads the old value until the file is closed")
+    got = half_there(Stopwatch())
+    point(got[2:] == [first + b"!", both], "but what somebody else appends meanwhile is seen at once",
+          [(len(value), value[:1]) for value in got])
     write("log", b"of yesterday")
     log = os.open("log", WHOLE)
     got = [os.write(log, b"one\n") and os.write(log, b"two\n") and read("log"), os.write(log, b"three\n") and read("log")]
@@ -461,19 +448,11 @@ def changed_before_the_first_write():
 
     directory = os.open(".", os.O_RDONLY)
 
-    def synced():
-        """None: this machine paused for so long that the file may have been stored by itself."""
-        began = time.monotonic()
-        fd = os.open("lock", WHOLE)
-        got = changes(os.fsync, directory)
-        took = time.monotonic() - began
-        os.close(fd)
-        if got or took < 1:
-            return got
-        os.unlink("lock")
-        return None
-
-    got = unless_paused(synced)
+    before = len(events())
+    fd = os.open("lock", WHOLE)
+    os.fsync(directory)
+    got = [line.split(" ", 1)[1] for line in events()[before:]]
+    os.close(fd)
     point(got == ["put lock"], "the fsync of a directory stores the files made in it, also those that are open and empty", got)
     before = len(events())
     fd = os.open("lock2", WHOLE)
@@ -484,30 +463,35 @@ def changed_before_the_first_write():
     os.close(directory)
 
 
-def beside_writers():
+def seen_by_other_processes(stopwatch):
     write("emptied", b"hello")
-    began = time.monotonic()  # the 0.1 s count from the open on
+    with stopwatch:
+        fd = os.open("emptied", os.O_WRONLY | os.O_TRUNC)
+        size = subprocess.run(["stat", "-c", "%s %b", "emptied"], stdout=subprocess.PIPE).stdout
+        tar = subprocess.run(["tar", "-cf", "-", "emptied"], stdout=subprocess.PIPE)
+    os.close(fd)
+    return size, tar.returncode, tarfile.open(fileobj=io.BytesIO(tar.stdout)).extractfile("emptied").read()
+
+
+def beside_writers():
+    timed_point(seen_by_other_processes, 0.1, lambda got: got == (b"5 1\n", 0, b"hello"),
+                "to other processes stat(2) tells the size of the old value, and tar packs that")
+    write("emptied", b"hello")
     fd = os.open("emptied", os.O_WRONLY | os.O_TRUNC)
     sizes = os.fstat(fd).st_size, os.lseek(fd, 0, os.SEEK_END), os.stat("emptied").st_size
     before = read("emptied")
-    others = subprocess.run(["stat", "-c", "%s %b", "emptied"], stdout=subprocess.PIPE).stdout
-    tar = subprocess.run(["tar", "-cf", "-", "emptied"], stdout=subprocess.PIPE)
-    packed = tarfile.open(fileobj=io.BytesIO(tar.stdout)).extractfile("emptied").read()
-    quick = time.monotonic() - began < 0.1
-    size = ["stat", "-c", "%s", "emptied"]
-    while subprocess.run(size, stdout=subprocess.PIPE).stdout != b"0\n":
+    size, deadline = ["stat", "-c", "%s", "emptied"], time.monotonic() + 60
+    while (size_for_others := subprocess.run(size, stdout=subprocess.PIPE).stdout) != b"0\n" and time.monotonic() < deadline:
         time.sleep(0.05)
     still = os.fstat(fd).st_size, os.lseek(fd, 0, os.SEEK_END)
     os.write(fd, b"abc")
     os.close(fd)
     point(sizes == (0, 0, 0) and still == (0, 0) and before == b"hello" and read("emptied") == b"abc",
           "from `>` to its first write the size is 0 for who writes, and read(2) gives the old value", (sizes, still, before))
-    point(not quick or (others == b"5 1\n" and tar.returncode == 0 and packed == b"hello"),
-          "to other processes stat(2) tells the size of the old value, and tar packs that", (others, tar, packed))
-    point(True, "when nothing was written for a while it tells 0, as a mapping finds the file empty")
+    point(size_for_others == b"0\n", "when nothing was written for a while it tells 0, as a mapping finds the file empty")
     made = os.open("made", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     point(read("made") == b"", "a file that `>` makes anew is read empty when its first write takes long")
-    point(unless_paused(made_once) is True, "but not by who begins to read after that")
+    timed_point(made_once, 0.5, bool, "but not by who begins to read after that")
     fd, both = os.open("emptied", os.O_WRONLY | os.O_TRUNC), os.open("emptied", os.O_RDWR)
     point(read("emptied") == b"abc", "who opens one for reading and writing before that does not empty it for others")
     for opened in made, fd, both:
@@ -575,16 +559,19 @@ def for_both():
         got.append(read(f"unwritten{n}"))
     point(got == [b"new"] * 16, "a file that `>` has just made can be opened in every way", got)
 
-    got = []
+    def direct_pass(stopwatch, letter):
+        with stopwatch:
+            first = os.pread(reader, 4096, 0)
+            write("passes", letter * 8192)
+            return os.pread(reader, 4096, 4096) == first
+
     write("passes", b"a" * 8192)
     reader = os.open("passes", os.O_RDONLY | os.O_DIRECT)
-    for letter in b"b", b"c", b"d":
-        began = time.monotonic()
-        first = os.pread(reader, 4096, 0)
-        write("passes", letter * 8192)
-        got.append(os.pread(reader, 4096, 4096) == first or time.monotonic() - began > 0.9)
+    letters = (bytes([letter]) for letter in range(98, 256))
+    for _ in range(3):
+        timed_point(lambda stopwatch: direct_pass(stopwatch, next(letters)), 0.9, bool,
+                    "each pass of a direct reader stays with one version")
     os.close(reader)
-    point(got == [True] * 3, "each pass of a direct reader stays with one version", got)
 
     got = []
     for flag, offset in (0, 4), (os.O_APPEND, 0), (0, 0):
@@ -652,6 +639,7 @@ def refused():
 
 def watched():
     """inotify tells what is done through the mount; `quorumfs put` comes past it."""
+    write("by-shell", b"old")  # A new file would be stored empty first if its write were late.
     fd = libc.inotify_init1(os.O_NONBLOCK)
     libc.inotify_add_watch(fd, b".", 0x2 | 0x100)  # IN_MODIFY, IN_CREATE
     before = len(events())
@@ -667,22 +655,14 @@ def watched():
     os.close(fd)
 
 
-for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer, later_passes, two_writers, replaced_before_the_first_read, values_of_several_writes, changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
+for part in (puts, attributes, names, not_in_the_store, numbers, readers, another_pass_beside_a_writer,
+             later_passes, two_writers, replaced_before_the_first_read, values_of_several_writes,
+             changed_before_the_first_write, beside_writers, for_both, emptied, refused, watched):
     os.chdir(top)
     part()
-print("finished", flush=True)
 END
-inode=
-while read -r line; do
-  case $line in
-  "ok - "*) ok "${line#ok - }" ;;
-  "not ok - "*) not_ok "${line#not ok - }" ;;
-  "number "*) inode=${line#number } ;;
-  finished) ended=yes ;;
-  *) diag "$line" ;;
-  esac
-done < <(limited 120 python3 "$work/semantics.py" "$mnt" "$QUORUMFS" 2>&1)
-is "${ended-}" yes "all was run"
+relay_points python3 "$work/semantics.py" "$mnt" "$QUORUMFS"
+inode=$(stat -c %i "$mnt/c")
 unmount_store
 mount_store || exit 1
 is "$(stat -c %i "$mnt/c")" "$inode" "a file has the same number at the next mount"

@@ -9,7 +9,7 @@ done
 mount_store size=4M || exit 1
 space() { df -B1 --output=size,used,avail "$mnt" | tail -1 | tr -s ' ' | sed 's/^ //'; }
 is "$(space)" "4194304 0 4194304" "df tells the limit"
-value() { head -c "$1" /dev/urandom; } # BYTES
+value() { random_bytes "$1"; } # BYTES
 value 100000 >"$work/value"
 
 full="No space left on device"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a slow node, or lossy links, cost nobody his puts and gets. Times are shown and do not decide, except where
-# only a broken store is so slow.
+# Goal: a slow node, or lossy links, do not make puts and gets fail. With TIMED=1 the test also
+# checks that they stay fast; the simulator's /slow scenarios check that in virtual time.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=10000
 mount_store faults || exit 1
@@ -27,23 +27,23 @@ get_all() { # TEXT: the same for gets; every one by `quorumfs get`'s way, an ope
   [ "$(wc -l <"$work/times")" = "$keys" ]
 }
 show() { diag "$1: median $(sed -n "$((keys / 2))p" "$work/times") us, 95th percentile $(sed -n "$((keys * 95 / 100))p" "$work/times") us, worst $(tail -1 "$work/times") us"; }
-# quick MS NAME COMMAND...: of its puts or gets nine in ten take less; a pause of the machine hits few.
+# quick MS NAME COMMAND...: the puts or gets succeed; with TIMED, nine in ten take less than MS.
 quick() {
   local most_us ms=$1 name=$2
   shift 2
   if ! "$@"; then not_ok "$name"; return; fi
   show "$name"
   most_us=$(sed -n "$((keys * 9 / 10))p" "$work/times")
-  if [ "$most_us" -lt $((ms * 1000)) ]; then ok "$name"; else not_ok "$name" "$most_us us"; fi
+  if ! is_timed || [ "$most_us" -lt $((ms * 1000)) ]; then ok "$name"; else not_ok "$name" "$most_us us"; fi
 }
-# in_time NAME COMMAND...: in less time than the delay of node 4.
+# in_time NAME COMMAND...: the command succeeds; with TIMED, in less time than the delay of node 4.
 in_time() {
   local started elapsed name=$1
   shift
   started=$(now_ms)
   if ! "$@"; then not_ok "$name"; return; fi
   elapsed=$(($(now_ms) - started))
-  if [ "$elapsed" -lt 20000 ]; then ok "$name"; else not_ok "$name" "took $elapsed ms"; fi
+  if ! is_timed || [ "$elapsed" -lt 20000 ]; then ok "$name"; else not_ok "$name" "took $elapsed ms"; fi
 }
 given_up() { grep -q "going on without it" "$work/log" && [[ $(state 4) = failed:* ]]; }
 counter() { awk -v name="quorumfs_$1" '$1 == name { print $2 }' "$control/metrics"; }
@@ -90,7 +90,7 @@ echo 0.3 >"$control/nodes/5/drop"
 is "$(cat "$control/nodes/5/drop")" 0.3 "a loss is read back"
 quick 1000 "puts with two lossy nodes" put_all lossy
 quick 1000 "gets with two lossy nodes" get_all lossy
-passes "a large value with two lossy nodes" bash -c "dd if=/dev/urandom of='$work/data' bs=1M count=8 status=none && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
+passes "a large value with two lossy nodes" bash -c "random_bytes 8M >'$work/data' && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
 passes "rename and delete with two lossy nodes" bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
 passes "settling with two lossy nodes" within 60 is_settled
 echo 0 >"$control/nodes/1/drop"

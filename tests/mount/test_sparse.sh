@@ -29,7 +29,7 @@ is "$(blocks punched)" $(((10000000 - 9000000 / 65536 * 65536 + 511) / 512)) "no
 random_bytes 10000000 >zeroed && fallocate -z -o 0 -l 6553600 zeroed
 is "$(blocks zeroed)" $(((10000000 - 6553600 + 511) / 512)) "nor does a range of zeros"
 truncate -s 10000000 filled && printf x | dd of=filled bs=1 seek=5000000 conv=notrunc status=none
-for _ in $(seq "$(scaled 3)"); do head -c 10000000 /dev/urandom | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none; done
+for _ in $(seq "$(scaled 3)"); do random_bytes 10000000 | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none; done
 is "$(blocks filled)" 19532 "a hole that was written over takes what was written, however often"
 truncate -s 20000000 filled && truncate -s 6553600 filled
 is "$(blocks filled)" 12800 "cut behind its hole it is full again"
@@ -42,8 +42,8 @@ passes "1.3 GiB are cut off" truncate -s 200M long
 rm long
 cp --sparse=always zeroed again
 is "$(blocks again)" "$(blocks zeroed)" "cp --sparse=always leaves them out here, too"
-dd if=/dev/urandom of=scattered bs=4096 count=1 status=none
-for ((i = 1; i < 40; i++)); do head -c 3000 /dev/urandom | dd of=scattered bs=1M seek="$i" conv=notrunc status=none; done
+random_bytes 4096 >scattered
+for ((i = 1; i < 40; i++)); do random_bytes 3000 | dd of=scattered bs=1M seek="$i" conv=notrunc status=none; done
 : >empty
 
 # There and back.

@@ -27,7 +27,7 @@ mark() {
   within 60 grep -qF "mark $1." "$work/system"
 }
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000" "$mnt" || exit 1
-for ((i = 0; i < 60; i++)); do head -c 400000 /dev/urandom >"$mnt/k$i"; done
+for ((i = 0; i < 60; i++)); do random_bytes 400000 >"$mnt/k$i"; done
 if [ -n "${listener-}" ]; then
   ours="quorumfs[$(status_number pid)]: " # the daemons of other tests write there, too
   passes "in the background messages go to the system's log" within 60 grep -qF "${ours}serving " "$work/system"

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Goal: a write that timed out may still take place, also after a read has not shown it; a newer write settles that.
 . "$(dirname "$0")/../lib/tap.sh"
+# The delays must outlast several steps of the test, so it runs only in the soak tier. The simulator
+# checks the same rule exactly.
 request_timeout_ms=1000
 late_ms=7000
 mount_store faults || exit 1
@@ -25,9 +27,11 @@ exec 3>&- 4>&-
 within 30 is_read left
 within 30 overwrite
 if grep -q "Host is down" "$work/left" || [ $(($(now_ms) - began)) -ge "$late_ms" ]; then
+  excused 1 1 "runs in which the machine paused"
   skip "a write that timed out" "this machine paused: $(cat "$work/left")"
   finish
 fi
+excused 0 1 "runs in which the machine paused"
 has "$(cat "$work/left")" "Connection timed out" "a write to slow nodes times out"
 within 60 shows left $'old\nlate'
 is "$seen, then $(get left)" $'old, then old\nlate' "a write that timed out takes place after a read has not shown it"

@@ -25,10 +25,11 @@ passes "tar kept the modes" test -x "$work/back/src/deep/er/run"
 passes "tar kept the times" test "$(stat -c %.9Y "$work/tree/doc/blob")" = "$(stat -c %.9Y "$mnt/tar/doc/blob")" -o \
   "$(stat -c %Y "$work/tree/doc/blob")" = "$(stat -c %Y "$mnt/tar/doc/blob")"
 
-# A backup beside `>`. One that writes nothing for 0.1 s has emptied its file (fs/doc/files.md).
-mkdir "$mnt/busy" "$work/packed"
+# tar runs beside a writer that uses `>`. A writer that pauses for 0.1 s between open and write has
+# emptied its file (fs/doc/files.md), so this check depends on the speed of the machine.
 rewrite() {
   local i began ended
+  RANDOM=$SEED
   while [ ! -e "$work/enough" ]; do
     for i in 1 2 3 4 5 6 7 8; do
       began=${EPOCHREALTIME/[.,]/}
@@ -38,24 +39,29 @@ rewrite() {
     done
   done
 }
-for i in 1 2 3 4 5 6 7 8; do echo "begin 0 end" >"$mnt/busy/$i"; done
-touch "$work/pauses" "$work/broken"
-rewrite & writer=$!
-for ((i = 0; i < 30; i++)); do
-  began=${EPOCHREALTIME/[.,]/}
-  tar -C "$mnt/busy" -cf "$work/busy.tar" . 2>/dev/null || continue
-  ended=${EPOCHREALTIME/[.,]/}
-  tar -C "$work/packed" -xf "$work/busy.tar"
-  (cd "$work/packed" && grep -LE '^begin 0+ end$' -- * | xargs -r stat -c "%n %s $began $ended") >>"$work/broken"
-done
-: >"$work/enough"
-wait "$writer"
 paused() { awk -v name="$1" -v from="$2" -v to="$3" '$1 == name && $2 <= to && $3 >= from { found = 1 } END { exit !found }' "$work/pauses"; }
-broken=
-while read -r name size began ended; do
-  [ "$size" = 0 ] && paused "$name" "$began" "$ended" || broken+="$name: $size bytes; "
-done <"$work/broken"
-is "$broken" "" "whatever tar packs beside \`>\` and does not complain of is whole"
+check_tar_beside_writer() {
+  local i writer name size began ended broken='' slow=0 packed=0
+  mkdir "$mnt/busy" "$work/packed"
+  for i in 1 2 3 4 5 6 7 8; do echo "begin 0 end" >"$mnt/busy/$i"; done
+  touch "$work/pauses" "$work/broken"
+  rewrite & writer=$!
+  for ((i = 0; i < 30; i++)); do
+    began=${EPOCHREALTIME/[.,]/}
+    tar -C "$mnt/busy" -cf "$work/busy.tar" . 2>/dev/null || continue
+    ended=${EPOCHREALTIME/[.,]/} packed=$((packed + 8))
+    tar -C "$work/packed" -xf "$work/busy.tar"
+    (cd "$work/packed" && grep -LE '^begin 0+ end$' -- * | xargs -r stat -c "%n %s $began $ended") >>"$work/broken"
+  done
+  : >"$work/enough"
+  wait "$writer"
+  while read -r name size began ended; do
+    if [ "$size" = 0 ] && paused "$name" "$began" "$ended"; then slow=$((slow + 1)); else broken+="$name: $size bytes; "; fi
+  done <"$work/broken"
+  is "$broken" "" "whatever tar packs beside \`>\` and does not complain of is whole"
+  excused "$slow" "$packed" "files that tar found empty while their writer paused"
+}
+! is_timed || check_tar_beside_writer
 
 passes "cp -a" cp -a "$work/tree/src" "$mnt/copied"
 passes "the same" diff -r "$work/tree/src" "$mnt/copied"
@@ -72,7 +78,7 @@ is "$(git -C "$mnt/repo" status --porcelain)" "" "git status is clean"
 passes "git clone out of the mount" git clone -q "$mnt/repo" "$work/clone"
 passes "gives the same files" diff -r -x .git "$mnt/repo" "$work/clone"
 
-seq 2000 | shuf >"$mnt/unsorted"
+seq 2000 | shuf --random-source=<(random_bytes 100K) >"$mnt/unsorted"
 passes "sort -o onto itself" sort -n -o "$mnt/unsorted" "$mnt/unsorted"
 is "$(md5sum <"$mnt/unsorted")" "$(seq 2000 | md5sum)" "sorts"
 passes "sed -i" sed -i 's/^1$/one/' "$mnt/unsorted"

@@ -3,7 +3,7 @@
 # it was, whatever ends it.
 . "$(dirname "$0")/../lib/tap.sh"
 request_timeout_ms=30000
-mount_store allow_other || exit 1
+mount_store "$allow_other" || exit 1
 chmod 755 "$work"
 export TERM=xterm
 unset NO_COLOR COLUMNS

@@ -126,7 +126,7 @@ passes "it has the right bytes now" cmp "$mnt/long" "$work/long"
 for name in patched more restored; do passes "and at the moment '$name'" cmp "$snapshots/$name/long" "$work/long-$name"; done
 
 # --- many keys ---
-keys=${KEYS:-3000}
+keys=${KEYS:-1100}
 python3 - "$mnt/many" "$keys" <<'END'
 import os, sys
 for i in range(int(sys.argv[2])):

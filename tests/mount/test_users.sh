@@ -65,7 +65,7 @@ fails_with 1 "Permission denied" "but not what is another's in a sticky director
 is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/root" x)" applied "though he may write to it"
 fails_with 1 "for the user who mounted the store" "the last timestamps are not for all" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/own" x --timestamp 18446744073709551615
-SEED=${SEED:-$RANDOM}
+SEED=$SEED
 is "$(python3 "$top/tests/mount/permissions.py" "$mnt" "${PERMISSIONS:-150}" "$SEED" 2> >(sed 's/^/# /' >&2))" "" \
   "who may put, delete and watch is who may write, remove and list for the kernel, seed $SEED"
 mkdir -m 700 "$mnt/closed"

@@ -48,6 +48,31 @@ static void test_each_in_turn(void) {
   }
 }
 
+/* Writes 300 values of this length, one every millisecond, while node 2 answers late but within the
+ * timeout. Returns TRUE if the node was given up. */
+static gboolean is_given_up_after_values_of(gsize length) {
+  g_autofree char *value = g_strnfill(length, 'v');
+  Hand *hand = hand_new(3, 3);
+  gboolean given_up = FALSE;
+  hand_slow_down(hand, 2, ~HAND_TYPE(HELLO), 600 * MS);
+  for (guint i = 0; i < 300 && !given_up; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_cmpint(hand_put(hand, key, value), ==, QFS_OK);
+    hand_run(hand, MS);
+    given_up = hand_is_without(hand, GUINT_TO_POINTER(2));
+  }
+  hand_slow_down(hand, 2, 0, 0);
+  hand_settle(hand, qfs_set_all(3));
+  hand_free(hand);
+  return given_up;
+}
+
+static void test_back_pressure(void) {
+  /* A late node is given up only if its backlog makes new writes wait. */
+  g_assert_false(is_given_up_after_values_of(10));
+  g_assert_true(is_given_up_after_values_of(1 << 20));
+}
+
 static void test_two(void) {
   /* Two of three owners: the others take over from them. */
   g_autofree char *key = NULL;
@@ -320,6 +345,7 @@ void directed_slow_add(void) {
   g_test_add_func("/slow/given-up-and-the-store-closes", test_closing);
   g_test_add_func("/slow/read-that-a-put-overtakes", test_read_overtaken);
   g_test_add_func("/slow/each-disk-in-turn", test_each_in_turn);
+  g_test_add_func("/slow/back-pressure", test_back_pressure);
   g_test_add_func("/slow/two-of-three-owners", test_two);
   g_test_add_func("/slow/unsettled-version", test_unsettled);
   g_test_add_func("/slow/all-disks", test_all);

@@ -258,6 +258,9 @@ static void step(Hand *hand, gint64 until_us) {
     handle(hand, event);
     event_free(event);
   } else {
+    /* A coordinator that keeps asking to be woken at once would spin in a real daemon. */
+    hand->ticks_now = hand->wake_us > hand->now_us ? 0 : hand->ticks_now + 1;
+    g_assert_cmpuint(hand->ticks_now, <, 100000);
     hand->now_us = MAX(hand->now_us, hand->wake_us);
     hand->wake_us = G_MAXINT64;
     qfs_coordinator_tick(hand->coordinator);

@@ -31,6 +31,7 @@ typedef struct {
   QfsEnv env; /* first */
   guint nodes, replicas;
   gint64 now_us, wake_us;
+  guint ticks_now; /* consecutive ticks that were due immediately */
   gint64 wall_offset_ms;
   guint64 random, next_id;
   GQueue events; /* by time */

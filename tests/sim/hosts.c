@@ -2,7 +2,8 @@
  *
  * A seed draws the requests, whose turn it is, who is delayed, and which round trip fails. The
  * clocks of the hosts differ. Each decision must be what a plain filesystem does at that moment
- * (hosts_model.h). HOSTS_SEEDS=N in the environment runs more seeds than SEEDS.
+ * (hosts_model.h). HOSTS_SEEDS=N in the environment runs more seeds than SEEDS, and
+ * HOSTS_START is the first one.
  */
 #include "hand.h"
 #include "hosts_model.h"
@@ -222,7 +223,8 @@ static void test_mix(gconstpointer data) {
   const guint seeds =
       MAX(SEEDS, g_getenv("HOSTS_SEEDS") != NULL ? atoi(g_getenv("HOSTS_SEEDS")) : 0);
   Tally tally = {0};
-  for (guint seed = 1; seed <= seeds; seed++)
+  const guint start = g_getenv("HOSTS_START") != NULL ? (guint)atoi(g_getenv("HOSTS_START")) : 1;
+  for (guint seed = start; seed < start + seeds; seed++)
     run_seed(mix, seed, &tally);
   g_test_message("%u seeds: %u conflicts, %u calls failed, %u were done without an answer", seeds,
                  tally.conflicts, tally.failed, tally.done_unknown);

@@ -187,8 +187,9 @@ static int test_points(void) {
   printf("1..%u\n", points);
   for (guint i = 0; i < points; i++) {
     Totals totals = {0};
-    guint64 n = same ? 1 : (guint64)arguments.seeds / points;
-    guint64 first = (guint64)arguments.start + i * (same ? 13 : n);
+    const guint64 before = same ? 13 * i : (guint64)arguments.seeds * i / points;
+    const guint64 n = same ? 1 : (guint64)arguments.seeds * (i + 1) / points - before;
+    const guint64 first = (guint64)arguments.start + before;
     if (same)
       totals.failed = !same_trace_twice(first);
     else

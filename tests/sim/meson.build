@@ -20,9 +20,12 @@ sim_tests = {
   'same-trace': ['default', ['--tap', 'same']],
   'survivable-first': ['default', ['--tap', 'survivable', '--seeds', '40']],
   'survivable-more': ['default', ['--tap', 'survivable', '--seeds', '210', '--start', '41']],
-  'survivable': ['full', ['--tap', 'survivable', '--seeds', '3750', '--start', '251']],
-  'unlimited': ['full', ['--tap', 'unlimited', '--unlimited', '--seeds', '1000', '--start', '100001']],
-  'past': ['full', ['--tap', 'past', '--past', '--seeds', '600', '--start', '200001']],
+  'survivable': ['full', ['--tap', 'survivable', '--seeds', '750', '--start', '251']],
+  'survivable-rest': ['system', ['--tap', 'survivable', '--seeds', '3000', '--start', '1001']],
+  'unlimited': ['full', ['--tap', 'unlimited', '--unlimited', '--seeds', '500', '--start', '100001']],
+  'unlimited-rest': ['system', ['--tap', 'unlimited', '--unlimited', '--seeds', '500', '--start', '100501']],
+  'past': ['full', ['--tap', 'past', '--past', '--seeds', '250', '--start', '200001']],
+  'past-rest': ['system', ['--tap', 'past', '--past', '--seeds', '350', '--start', '200251']],
   'etcd': ['full', ['--scenario', '/etcd', '--tap', 'directed']],
 }
 foreach name, entry : sim_tests
@@ -39,3 +42,10 @@ foreach name, options : {'survivable': [], 'unlimited': ['--unlimited'], 'past':
   test('soak-sim-' + name, bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
     args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, '--tap', name, '--seeds', '500', options])
 endforeach
+foreach name : ['hosts', 'etcd']
+  test('soak-sim-' + name, bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
+    args: ['-c', 'HOSTS_START=${SEED:-1} ETCD_START=${SEED:-1} exec "$@"', 'bash', sim,
+      '--scenario', '/' + name, '--tap', 'directed'])
+endforeach
+test('soak-known-failures', bash, args: [files('known_failures.sh'), sim], suite: 'soak', protocol: 'tap',
+  timeout: hang_seconds)

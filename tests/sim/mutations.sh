@@ -54,7 +54,7 @@ if ! diff <(names_in_code) <(cut -d: -f1 "$table" | sort) >&2; then
 fi
 if [ -z "$sim" ]; then
   "$here/run.sh" --seeds 0 >/dev/null || exit 2
-  sim=${QFS_BUILD:-$top/build}/tests/sim/sim
+  sim=${QUORUMFS_BUILD_DIR:-$top/build}/tests/sim/sim
 fi
 [ "${#only[@]}" -gt 0 ] || mapfile -t only < <(cut -d: -f1 "$table")
 work=$(mktemp -d) || exit 2

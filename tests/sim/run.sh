@@ -1,9 +1,9 @@
 #!/bin/sh
 # The store under simulated faults. --help lists the options; --seed S --trace replays one run.
-# Builds what is needed in build/ (or $QFS_BUILD) beside the sources.
+# Builds what is needed in build/ (or $QUORUMFS_BUILD_DIR) beside the sources.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
-build=${QFS_BUILD:-$root/build}
+build=${QUORUMFS_BUILD_DIR:-$root/build}
 if [ ! -f "$build/build.ninja" ]; then
   meson setup "$build" "$root" >&2
 fi

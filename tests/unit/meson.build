@@ -19,6 +19,8 @@ further_sources = {
   'options': options_src,
   'top_frame': files('../../fs/cli/top_frame.c'),
 }
+# These tests draw random numbers or have checks that depend on the speed of the machine.
+also_in_soak = ['engine_links', 'etcd_formats']
 # An engine that is closed while it works leaves memory to the end of the process.
 unit_env = environment()
 unit_env.prepend('ASAN_OPTIONS', 'detect_leaks=0')
@@ -28,6 +30,9 @@ foreach group : unit_tests
     program = executable('test_' + name, 'test_' + name + '.c', further_sources.get(name, []),
       dependencies: group[0])
     test('unit-' + name, program, env: unit_env, suite: 'default', protocol: 'tap', timeout: hang_seconds)
+    if name in also_in_soak
+      test('soak-unit-' + name, program, env: ['TIMED=1'], suite: 'soak', protocol: 'tap', timeout: hang_seconds)
+    endif
   endforeach
 endforeach
 

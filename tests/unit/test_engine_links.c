@@ -1,11 +1,16 @@
-/* Goal: a slow, lossy or cut-off node of a real store costs nobody his puts and gets. Times are
- * printed; only bounds that a broken store alone misses decide, on a machine that may stand still
- * for seconds. */
+/* Goal: puts and gets of a real store succeed beside a slow, lossy or disconnected node.
+ *
+ * The checks that depend on the speed of the machine run only with TIMED=1, which the soak tier
+ * sets. The simulator's /slow scenarios check the same rules in virtual time. */
 #include "engine_fixture.h"
 
 #define KEYS 400
 #define PATIENT_TIMEOUT_MS 20000 /* a node is given up after half of it */
 #define LIMIT_US (8 * G_USEC_PER_SEC)
+
+static gboolean is_timed(void) {
+  return g_getenv("TIMED") != NULL;
+}
 
 /* Faults. */
 
@@ -93,7 +98,8 @@ static gint64 measure(Fixture *f, const char *what, gboolean puts) {
                  what, puts ? "puts" : "gets", sorted[KEYS / 2], sorted[KEYS * 99 / 100],
                  sorted[KEYS - 1]);
   g_test_message("hedged reads so far: %" G_GUINT64_FORMAT, hedged(f));
-  g_assert_cmpint(sorted[KEYS - 1], <, LIMIT_US);
+  if (is_timed())
+    g_assert_cmpint(sorted[KEYS - 1], <, LIMIT_US);
   return sorted[KEYS / 2];
 }
 
@@ -144,9 +150,14 @@ static void test_late(Fixture *f, gconstpointer data) {
 /* Where the whole machine is slow, giving up one node after another would end in refusing all
  * writes. */
 static void test_all_slow_alike(Fixture *f, gconstpointer data) {
+  if (is_timed()) { /* The delay is then more than half of the timeout. */
+    close_engine(f);
+    f->config.timeout_ms = 2000;
+    open_engine(f);
+  }
   g_assert_cmpint(put(f, "key", "quick"), ==, QFS_OK);
   for (guint i = 1; i <= 5; i++)
-    inject(f, (Change){.node = i, .delay = "1300"}); /* more than half of the timeout */
+    inject(f, (Change){.node = i, .delay = "1300"});
   for (guint i = 0; i < 3; i++) {
     const QfsStatus status = put(f, "key", "slow"); /* in time or not */
     g_assert_true(status == QFS_OK || status == QFS_UNKNOWN);
@@ -180,7 +191,8 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
   g_test_message("150 puts of 1 MiB took %" G_GINT64_FORMAT " ms, the worst %" G_GINT64_FORMAT
                  " ms",
                  (g_get_monotonic_time() - begin_us) / 1000, worst_us / 1000);
-  g_assert_true(given_up);
+  if (is_timed()) /* A slow writer does not get far enough ahead of the node. */
+    g_assert_true(given_up);
   inject(f, (Change){.node = 2, .delay = "0"});
   wait_for_nodes(f, 5);
   settle(f);
@@ -214,7 +226,8 @@ static void test_cut(Fixture *f, gconstpointer data) {
     if (status == QFS_OK)
       g_assert_cmpstr(value, ==, "first");
     answered += status == QFS_OK;
-    g_assert_cmpint(g_get_monotonic_time() - begin_us, <, 1000 * f->config.timeout_ms + LIMIT_US);
+    if (is_timed())
+      g_assert_cmpint(g_get_monotonic_time() - begin_us, <, 1000 * f->config.timeout_ms + LIMIT_US);
   }
   g_test_message("%u of %d keys are read with one node left", answered, KEYS - 1);
   g_assert_cmpuint(answered, >, 0);

@@ -25,7 +25,7 @@ static void test_keys(void) {
 static QfsRecord *draw_record(gsize tail_len) {
   QfsRecord *record = qfs_record_new("7/k");
   for (guint i = 0; i < sizeof record->attr; i++)
-    ((guint8 *)&record->attr)[i] = (guint8)g_test_rand_int();
+    ((guint8 *)&record->attr)[i] = (guint8)g_random_int();
   record->kind = QFS_KIND_VALUE;
   record->timestamp = G_MAXUINT64;
   record->number = 8;
@@ -41,7 +41,7 @@ static QfsRecord *draw_record(gsize tail_len) {
 
 static GBytes *flipped(GBytes *bytes, gsize at) {
   GByteArray *copy = g_bytes_unref_to_array(g_bytes_ref(bytes));
-  copy->data[at] ^= (guint8)g_test_rand_int_range(1, 256);
+  copy->data[at] ^= (guint8)g_random_int_range(1, 256);
   return g_byte_array_free_to_bytes(copy);
 }
 
@@ -66,9 +66,9 @@ static void test_regions(void) {
   g_assert_null(etcd_region_encode(&region));
   for (guint64 write = 1; write < 200; write++) {
     EtcdPlace place = {{5, write}, 0, 0};
-    const guint first = (guint)g_test_rand_int_range(0, ETCD_REGION_CHUNKS);
+    const guint first = (guint)g_random_int_range(0, ETCD_REGION_CHUNKS);
     for (guint i = first; i < MIN(first + 20, ETCD_REGION_CHUNKS); i++) {
-      place.length = g_test_rand_bit() ? QFS_CHUNK_SIZE : (guint32)g_test_rand_int_range(0, 3);
+      place.length = g_random_boolean() ? QFS_CHUNK_SIZE : (guint32)g_random_int_range(0, 3);
       region.place[i] = place.length > 0 ? place : (EtcdPlace){0};
       place.offset += place.length > 0 ? ETCD_CHECKSUM_BYTES + place.length : 0;
     }
@@ -82,10 +82,10 @@ static void test_regions(void) {
 static void test_nonsense(void) {
   for (guint round = 0; round < 20000; round++) {
     GByteArray *out = g_byte_array_new();
-    for (int n = g_test_rand_int_range(0, 30); n > 0; n--)
-      etcd_write_number(out, g_test_rand_int_range(0, 8) > 0
-                                 ? (guint64)g_test_rand_bit()
-                                 : G_MAXUINT64 >> g_test_rand_int_range(0, 64));
+    for (int n = g_random_int_range(0, 30); n > 0; n--)
+      etcd_write_number(out, g_random_int_range(0, 8) > 0
+                                 ? (guint64)g_random_boolean()
+                                 : G_MAXUINT64 >> g_random_int_range(0, 64));
     g_autoptr(GBytes) value = etcd_seal(out);
     g_autoptr(QfsRecord) record = etcd_record_decode("k", value, NULL, 1, NULL);
     g_autofree EtcdRegion *region = etcd_region_decode(0, value);
@@ -97,10 +97,10 @@ static void test_nonsense(void) {
 }
 
 static QfsLock draw_lock(QfsLockMode least) {
-  QfsLock lock = {.mode = (QfsLockMode)g_test_rand_int_range(least, QFS_LOCK_EXCLUSIVE + 1)};
-  lock.owner = (guint64)g_test_rand_int_range(0, OWNERS);
-  lock.first = (guint64)g_test_rand_int_range(0, BYTES);
-  lock.last = (guint64)g_test_rand_int_range((int)lock.first, BYTES);
+  QfsLock lock = {.mode = (QfsLockMode)g_random_int_range(least, QFS_LOCK_EXCLUSIVE + 1)};
+  lock.owner = (guint64)g_random_int_range(0, OWNERS);
+  lock.first = (guint64)g_random_int_range(0, BYTES);
+  lock.last = (guint64)g_random_int_range((int)lock.first, BYTES);
   return lock;
 }
 
@@ -141,6 +141,9 @@ static void test_locks(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
+  const char *seed = g_getenv("SEED") != NULL ? g_getenv("SEED") : "1";
+  g_test_message("seed %s", seed);
+  g_random_set_seed((guint32)g_ascii_strtoull(seed, NULL, 10));
   g_test_add_func("/etcd-formats/keys", test_keys);
   g_test_add_func("/etcd-formats/records", test_records);
   g_test_add_func("/etcd-formats/regions", test_regions);

@@ -192,7 +192,8 @@ gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, g
 /* L2. */
 static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
   const gboolean crowded =
-      c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
+      (c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX) &&
+      !BROKEN(backlog_ignored);
   if (crowded)
     qfs_wake_at(c, now_us + CROWDED_LOOK_US);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {

@@ -8,6 +8,10 @@
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
+/* An urgent round that cannot start is tried again after this delay. Without a delay, the
+ * coordinator would spin until the view is stable. */
+#define RETRY_US 1000
+
 void qfs_settle_soon(QfsCoordinator *c) {
   if (c->settle.is_running)
     return;
@@ -15,16 +19,20 @@ void qfs_settle_soon(QfsCoordinator *c) {
   qfs_wake_at(c, c->settle.at_us);
 }
 
-void qfs_settle_dirty(QfsCoordinator *c) {
-  if (c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->settle.is_running) {
-    qfs_settle_soon(c);
-    return;
-  }
-  gint64 at_us = c->env->now_us(c->env) + (c->closing ? QFS_CLOSING_DELAY_US : QFS_SETTLE_DELAY_US);
+/* Schedules a round, unless one is due earlier. If many bytes wait to be settled, the round is due
+ * after `urgent_delay_us` instead of the usual delay. */
+static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
+  const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->settle.is_running;
+  const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SETTLE_DELAY_US;
+  const gint64 at_us = c->env->now_us(c->env) + (is_urgent ? urgent_delay_us : usual_delay_us);
   if (c->settle.at_us != 0 && c->settle.at_us <= at_us)
     return;
   c->settle.at_us = at_us;
   qfs_wake_at(c, c->settle.at_us);
+}
+
+void qfs_settle_dirty(QfsCoordinator *c) {
+  schedule_round(c, 0);
 }
 
 guint64 qfs_settle_position(QfsCoordinator *c) {
@@ -99,7 +107,7 @@ void qfs_settle_now(QfsCoordinator *c) {
   QfsNodeSet members = c->view.in_sync;
   if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
       c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
-    qfs_settle_dirty(c);
+    schedule_round(c, RETRY_US);
     return;
   }
   c->settle.is_running = TRUE;

@@ -8,6 +8,11 @@
  * in holes. How much of it has to be of the same version is told by the table in ways.c, for each
  * way to write and to read.
  *
+ * Beside a writer that uses O_TRUNC or creates the file, the stronger promises of that table hold
+ * only if nobody pauses. They are checked only with --timed, which counts the reads that break one
+ * of them during a pause as excused. Without that option such reads are held to `b`, and no result
+ * depends on the speed of the machine.
+ *
  * With --ordinary everything is judged as `b` of that table, and zeros may follow the end of a file
  * that is cut: ext4 and tmpfs promise no more.
  */
@@ -22,13 +27,13 @@ G_BEGIN_DECLS
 #define ONE_WRITE_MAX 1044480u /* bytes that write(2) puts at once; of more it makes several puts */
 
 typedef struct {
-  gint64 passes, wrong; /* atomic */
+  gint64 passes, wrong, excused; /* atomic */
 } Cell;
 
 typedef struct {
   const char *path;     /* of the file */
   const char *quorumfs; /* the program, for `quorumfs put`; NULL: there is none */
-  gboolean ordinary;
+  gboolean ordinary, timed;
   gboolean has_direct; /* O_DIRECT works there: on tmpfs since Linux 6.6 */
   guint64 seed;
   guint32 size; /* about which the sizes of this round are drawn */
@@ -60,7 +65,7 @@ extern const WayToWrite ways_to_write[];
 extern const guint n_ways_to_write;
 gboolean is_possible(const Crossing *crossing, guint way);
 
-void write_for(const Crossing *crossing, guint way, guint64 seed, gint64 until_us);
+void write_for(const Crossing *crossing, guint way, guint64 seed, guint changes);
 /* A file of about the round's size, which readers find. */
 void write_first(const Crossing *crossing, guint way, guint64 seed);
 

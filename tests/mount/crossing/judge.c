@@ -26,10 +26,17 @@ static gboolean is_reachable(const Look *look, guint32 i) {
   return i >= look->open_from && version_at(look, i + 1)->put != version->put;
 }
 
-/* The least that those who wrote meanwhile promise to this way of reading. */
+/* Only the promises for O_TRUNC and for new files have a time limit. */
+static gboolean depends_on_speed(const Look *look) {
+  const WayToWrite *way = &ways_to_write[look->way_to_write];
+  return way->change == change_by_replacing || way->change == change_by_pieces ||
+         way->change == change_by_unlinking || way->change == change_by_any;
+}
+
+/* The weakest promise that the concurrent writers make to a fast reader of this kind. */
 static char promise_of(const Look *look) {
   static const char from_least[] = "bpew";
-  if (look->crossing->ordinary || g_get_monotonic_time() - look->began_us >= PAUSE_US)
+  if (look->crossing->ordinary || (depends_on_speed(look) && !look->crossing->timed))
     return 'b';
   const char *least = from_least + 3;
   for (guint32 i = look->finished + 1; i <= look->to; i++)
@@ -38,7 +45,7 @@ static char promise_of(const Look *look) {
   return *least;
 }
 
-/* A new file whose writer stands still before the first write. */
+/* Is this a new file whose writer paused before the first write? */
 static gboolean is_left_empty(const Look *look, guint32 i) {
   const Version *version = version_at(look, i);
   const gint64 end_us = version->finished_us != 0 ? version->finished_us : g_get_monotonic_time();
@@ -49,8 +56,25 @@ static gboolean is_left_empty(const Look *look, guint32 i) {
 static gboolean may_show(const Look *look, guint32 i, char promise) {
   const State state = version_at(look, i)->state;
   return is_reachable(look, i) &&
-         (state == STATE_VALUE ||
-          (state == STATE_PASSING && (promise != 'w' || is_left_empty(look, i))));
+         (state == STATE_VALUE || (state == STATE_PASSING && promise != 'w'));
+}
+
+/* The promise that remains after pauses of the reader or of a writer. */
+static char promise_after_pauses(const Look *look) {
+  const char promise = promise_of(look);
+  if (!depends_on_speed(look))
+    return promise;
+  if (g_get_monotonic_time() - look->began_us >= PAUSE_US)
+    return 'b';
+  for (guint32 i = look->open_from; promise == 'w' && i <= look->to; i++)
+    if (version_at(look, i)->state == STATE_PASSING && is_left_empty(look, i))
+      return 'e';
+  return promise;
+}
+
+static void count_excused(const Look *look) {
+  __atomic_fetch_add(&look->crossing->cell[look->way_to_write][look->way].excused, 1,
+                     __ATOMIC_SEQ_CST);
 }
 
 /* The kernel takes a page first and looks at the size second. If a whole append comes between, it
@@ -216,20 +240,28 @@ static gboolean is_pieced(const Look *look, char promise, guint32 offset, const 
   return FALSE;
 }
 
+static gboolean keeps(Look *look, char promise, guint32 offset, const guint8 *bytes, gsize len,
+                      gboolean ended, gsize *out_matched) {
+  return promise == 'p' || promise == 'b'
+             ? is_pieced(look, promise, offset, bytes, len, ended, out_matched)
+             : is_whole(look, promise, offset, bytes, len, ended, out_matched);
+}
+
 void judge_bytes(Look *look, guint32 offset, const guint8 *bytes, gsize len, gboolean ended) {
-  const char promise = promise_of(look);
-  const gboolean pieced = promise == 'p' || promise == 'b';
+  const char remaining = promise_after_pauses(look);
   gsize matched;
-  if (pieced ? is_pieced(look, promise, offset, bytes, len, ended, &matched)
-             : is_whole(look, promise, offset, bytes, len, ended, &matched))
+  if (keeps(look, promise_of(look), offset, bytes, len, ended, &matched))
     return;
-  report_bytes(look, offset, bytes, len, matched, ended);
+  if (keeps(look, remaining, offset, bytes, len, ended, &matched))
+    count_excused(look);
+  else
+    report_bytes(look, offset, bytes, len, matched, ended);
 }
 
 /* The size that is told may be the former one until the write returns, also to who has read the
  * bytes already. */
 void judge_size(Look *look, gint64 size) {
-  const gboolean between = promise_of(look) == 'b';
+  const gboolean between = promise_after_pauses(look) == 'b';
   Look told = *look;
   told.from = look->finished;
   gint64 least = G_MAXINT64, most = -1;
@@ -244,6 +276,8 @@ void judge_size(Look *look, gint64 size) {
   }
   if (!between || size < least || size > most)
     report(look, "a size of %" G_GINT64_FORMAT " is told", size);
+  else if (promise_of(look) != 'b')
+    count_excused(look);
 }
 
 void judge_absence(Look *look) {

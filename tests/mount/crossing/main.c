@@ -19,16 +19,16 @@ static const guint32 sizes[] = {1,     20,    255,   256,    257,    900,    409
                                 4096,  4097,  8192,  12289,  16383,  16384,  16385,
                                 65535, 65536, 65537, 131072, 200001, 1044480};
 
-static int round_ms = 200;
-static gint64 seconds = 20, seed_option = -1, size_option;
+static int rounds = 100, changes = 50;
+static gint64 seed_option = 1, size_option;
 static char *writer_option, *reader_option, *quorumfs;
-static gboolean ordinary;
+static gboolean ordinary, timed;
 
 static const GOptionEntry options[] = {
-    {"seconds", 0, 0, G_OPTION_ARG_INT64, &seconds, "How long (20)", "N"},
-    {"round", 0, 0, G_OPTION_ARG_INT, &round_ms, "How long one file is written (200)", "MS"},
-    {"seed", 0, 0, G_OPTION_ARG_INT64, &seed_option,
-     "What the lots are drawn from; else by the clock", "N"},
+    {"rounds", 0, 0, G_OPTION_ARG_INT, &rounds, "Number of files (100)", "N"},
+    {"changes", 0, 0, G_OPTION_ARG_INT, &changes, "Number of changes to each file (50)", "N"},
+    {"timed", 0, 0, G_OPTION_ARG_NONE, &timed, "Also check the promises to fast readers", NULL},
+    {"seed", 0, 0, G_OPTION_ARG_INT64, &seed_option, "Seed of the random choices (1)", "N"},
     {"writer", 0, 0, G_OPTION_ARG_STRING, &writer_option, "Only this way to write", "NAME"},
     {"reader", 0, 0, G_OPTION_ARG_STRING, &reader_option, "Only these ways to read", "NAME,..."},
     {"size", 0, 0, G_OPTION_ARG_INT64, &size_option, "Only files of about this size", "BYTES"},
@@ -55,7 +55,7 @@ static gboolean run_round(Crossing *crossing, guint way, const guint *readers, g
     }
   const pid_t writer = fork_or_fail();
   if (writer == 0) {
-    write_for(crossing, way, sim_mix(seed), g_get_monotonic_time() + round_ms * 1000);
+    write_for(crossing, way, sim_mix(seed), (guint)changes);
     _exit(0);
   }
   int status;
@@ -84,7 +84,7 @@ static char *text_of_cell(const Cell *cell) {
 /* A row for each way to write: reads by each way to read, and before them how many were wrong.
  * TRUE: all were right, and there were some. */
 static gboolean print_cells(const Crossing *crossing) {
-  gint64 wrong = 0, reads = 0;
+  gint64 wrong = 0, reads = 0, excused = 0;
   printf("%-12s", "wrong/reads");
   for (guint r = 0; r <= n_ways_to_read; r++)
     printf(" %11s", r < n_ways_to_read ? ways_to_read[r].name : "itself");
@@ -97,11 +97,15 @@ static gboolean print_cells(const Crossing *crossing) {
       g_autofree char *text = text_of_cell(cell);
       g_string_append_printf(row, " %11s", text);
       wrong += cell->wrong;
+      excused += cell->excused;
       reads += cell->passes;
     }
     if (reads > reads_before || wrong > wrong_before)
       printf("%-12s%s\n", ways_to_write[w].name, row->str);
   }
+  if (crossing->timed)
+    printf("# excused: %" G_GINT64_FORMAT " of %" G_GINT64_FORMAT " reads beside a pause\n",
+           excused, reads);
   printf("%" G_GINT64_FORMAT " reads, %" G_GINT64_FORMAT " wrong, seed %" G_GUINT64_FORMAT "\n",
          reads, wrong, crossing->seed);
   return wrong == 0 && reads > 0;
@@ -169,8 +173,9 @@ int main(int argc, char **argv) {
     return 2;
   }
   setvbuf(stdout, NULL, _IOLBF, 0);
-  Crossing crossing = {.quorumfs = quorumfs, .ordinary = ordinary, .history = history_new()};
-  crossing.seed = seed_option >= 0 ? (guint64)seed_option : (guint64)g_get_real_time() % 1000000000;
+  Crossing crossing = {
+      .quorumfs = quorumfs, .ordinary = ordinary, .timed = timed, .history = history_new()};
+  crossing.seed = (guint64)seed_option;
   crossing.cell = mmap(NULL, WAYS_MAX * sizeof *crossing.cell, PROT_READ | PROT_WRITE,
                        MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (crossing.cell == MAP_FAILED)
@@ -179,10 +184,9 @@ int main(int argc, char **argv) {
   crossing.path = path;
   crossing.has_direct = has_direct(path);
   SimRandom random = {.state = crossing.seed};
-  const gint64 until_us = g_get_monotonic_time() + seconds * G_USEC_PER_SEC;
   static const char *const left[] = {"", ".new", ".source"};
   gboolean good = TRUE;
-  for (guint i = 0; g_get_monotonic_time() < until_us; i++)
+  for (guint i = 0; i < (guint)rounds; i++)
     good = run_nth_round(&crossing, &random, i) && good;
   for (guint i = 0; i < G_N_ELEMENTS(left); i++) {
     g_autofree char *name = g_strconcat(path, left[i], NULL);

@@ -338,11 +338,11 @@ void read_for(const Crossing *crossing, guint way_to_write, guint way, guint64 s
   signal(SIGBUS, bus_error);
   r.copy = memfd_create("copy", 0);
   r.bytes = aligned_alloc(PAGE, FILE_MAX);
-  while (!__atomic_load_n(&crossing->history->stop, __ATOMIC_SEQ_CST)) {
+  do {
     ways_to_read[way].pass(&r);
     __atomic_fetch_add(&crossing->cell[way_to_write][way].passes, 1, __ATOMIC_SEQ_CST);
     if (sim_random_percent(&r.random, 10))
       g_usleep((gulong)sim_random_spread(&r.random, 1, 3000));
-  }
+  } while (!__atomic_load_n(&crossing->history->stop, __ATOMIC_SEQ_CST));
   reader_close(&r);
 }

@@ -229,10 +229,10 @@ void write_first(const Crossing *crossing, guint way, guint64 seed) {
   free(w.bytes);
 }
 
-void write_for(const Crossing *crossing, guint way, guint64 seed, gint64 until_us) {
+void write_for(const Crossing *crossing, guint way, guint64 seed, guint changes) {
   Writer w;
   writer_init(&w, crossing, way, seed);
-  while (g_get_monotonic_time() < until_us && ways_to_write[way].change(&w))
+  for (guint i = 0; i < changes && ways_to_write[way].change(&w); i++)
     if (sim_random_percent(&w.random, 20))
       g_usleep((gulong)sim_random_spread(&w.random, 1, 3000));
   writer_close(&w);

@@ -1,11 +1,8 @@
 #!/usr/bin/env bash
 # Goal: a PostgreSQL database in the mount survives `pg_ctl -m immediate stop` again and again, while another program writes files of
-# 800 MB to the disk that all nodes share. Not part of the suite: it takes minutes, and the whole disk.
-#
-#   ROUNDS=5 bash tests/mount/postgres.sh        # as root; PostgreSQL's programs are looked for below /usr/lib/postgresql
-WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-3000}
+# 800 MB to the disk that all nodes share. ROUNDS is the number of recoveries (3). The test needs root.
 . "$(dirname "$0")/../lib/tap.sh"
-rounds=${ROUNDS:-5}
+rounds=${ROUNDS:-3}
 bin=$(printf '%s\n' /usr/lib/postgresql/*/bin | tail -1)
 if [ ! -x "$bin/initdb" ] || [ "$(id -u)" != 0 ] || ! id postgres >/dev/null 2>&1; then
   skip "recovery of a database" "PostgreSQL is not installed, or this is not root"

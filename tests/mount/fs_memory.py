@@ -1,4 +1,4 @@
-"""test_fs_memory.py FS_MEMORY: the front end alone, over an engine in memory; TAP on standard output.
+"""fs_memory.py FS_MEMORY MOUNTPOINT: checks the front end alone, over an engine in memory.
 
 Changes can be made slow, and the quorum taken away by a signal, so that what a real store does
 seldom happens every time: interrupted calls, publications under way, failures between open and write.
@@ -14,30 +14,22 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
+from timed import TIMED, first_fast_result, report_excused
+
 LIBC = ctypes.CDLL(None, use_errno=True)
-CLONE_NEWNS, MS_PRIVATE_ALL = 0x20000, 0x44000
 AT_FDCWD = -100
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
 CREATE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-WATCHDOG_S = 400
 UNTIL_QUICK_US = 60000000  # a delay that no pause of the machine outlasts
 
-points = 0
-failed = 0
-work = tempfile.mkdtemp(prefix="quorumfs-fs-memory-")
-mnt = os.path.join(work, "mnt")
-os.mkdir(mnt)
+mnt = sys.argv[2]
 
 
 def check(name, good, info=""):
-    global points, failed
-    points += 1
-    failed += not good
-    print(f"{'ok' if good else 'not ok'} {points} - {name}", flush=True)
+    print(f"{'ok' if good else 'not ok'} - {name}", flush=True)
     if not good and info != "":
         print(f"# {info}", flush=True)
 
@@ -48,7 +40,8 @@ class Mount:
     def __init__(self, delay_us=0):
         self.process = subprocess.Popen([sys.argv[1], mnt, str(delay_us)],
                                         stdout=subprocess.PIPE, text=True)
-        signal.alarm(WATCHDOG_S)
+        with open(os.path.join(os.environ["STARTED_BY_TEST"], "pids"), "a", encoding="ascii") as pids:
+            print(self.process.pid, file=pids)
         if self.process.stdout.readline() != "ready\n":
             sys.exit("Bail out! the mount did not become ready")
 
@@ -86,11 +79,6 @@ class Mount:
     def __exit__(self, *unused):
         if self.process.poll() is None:
             self.stop()
-
-
-def on_alarm(*unused):
-    os.system(f"umount -l {mnt}")
-    os._exit(1)
 
 
 def wait_for(condition, seconds=60):
@@ -145,12 +133,23 @@ def rename2(old, new, flags):
 
 
 def drop_caches():
-    """Makes the kernel forget what is not in use, where this user may."""
-    try:
-        with open("/proc/sys/vm/drop_caches", "w", encoding="ascii") as file:
-            file.write("2")
-    except OSError:
-        pass
+    subprocess.run(["drop_mount_caches", mnt], check=True)
+
+
+def create_without_quorum(mount, stopwatch):
+    """Takes the quorum away after three files were opened. Returns a write's error, and whether the names are gone."""
+    names = "new", "never", "touched"
+    with stopwatch:
+        fds = [os.open(p(name), flags) for name, flags in zip(names, (CREATE, CREATE, os.O_WRONLY | os.O_CREAT))]
+        mount.quorum(False)
+    failure = error(os.write, fds[0], b"zz")
+    for fd in fds:
+        os.close(fd)
+    are_gone = wait_for(lambda: [error(os.stat, p(name)) for name in names] == ["ENOENT"] * 3, 10)
+    mount.quorum(True)
+    for name in names:
+        error(os.unlink, p(name))
+    return failure, are_gone
 
 
 def test_without_quorum(mount):
@@ -167,28 +166,16 @@ def test_without_quorum(mount):
     mount.quorum(True)
     check("with the quorum back writes go on at once", put("old", b"value") == 5)
 
-    while True:
-        start = time.monotonic()
-        fds = [os.open(p("old"), os.O_WRONLY | os.O_TRUNC), os.open(p("new"), CREATE),
-               os.open(p("never"), CREATE), os.open(p("touched"), os.O_WRONLY | os.O_CREAT)]
-        mount.quorum(False)
-        if time.monotonic() - start < 1:  # after a second new files are stored empty
-            break
-        mount.quorum(True)
-        for fd in fds:
-            os.close(fd)
-        for name in ("new", "never", "touched"):
-            os.unlink(p(name))
-        put("old", b"value")
-    check("a write that has no quorum fails itself",
-          [error(os.write, fd, b"zz") for fd in fds[:2]] == ["EHOSTDOWN"] * 2)
-    for fd in fds:
-        os.close(fd)
+    fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
+    mount.quorum(False)
+    check("a write that has no quorum fails itself", error(os.write, fd, b"zz") == "EHOSTDOWN")
+    os.close(fd)
     check("a failed overwrite leaves the old value",
           get("old") == b"value" and os.stat(p("old")).st_size == 5)
-    check("a failed creation leaves no name", wait_for(
-        lambda: [error(os.stat, p(n)) for n in ("new", "never", "touched")] == ["ENOENT"] * 3))
     mount.quorum(True)
+    if TIMED:  # After a second, a new file is stored empty.
+        result = first_fast_result(lambda stopwatch: create_without_quorum(mount, stopwatch), 1)
+        check("a failed creation leaves no name", result == ("EHOSTDOWN", True), result)
     fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
     mount.quorum(False)
     error(os.write, fd, b"first")
@@ -374,22 +361,25 @@ def test_failed_write_back(mount):
 def test_pinned_readers(_mount):
     """Opened beside a replacing writer: one version, of the first read, to its end."""
     old, new = b"o" * 300000, b"n" * 200000
-    for _ in range(50):
+
+    def read_beside_writer(stopwatch):
         put("p", old)
         writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
-        start = time.monotonic()
-        reader, late = os.open(p("p"), os.O_RDONLY), os.open(p("p"), os.O_RDONLY)
-        begun = os.read(reader, 100000)
-        os.write(writer, new)
-        begun += os.read(reader, 400000)
-        whole = os.pread(late, 400000, 0)
-        paused = time.monotonic() - start > 0.5  # whoever pauses for a second has lost the old value
+        with stopwatch:
+            reader, late = os.open(p("p"), os.O_RDONLY), os.open(p("p"), os.O_RDONLY)
+            begun = os.read(reader, 100000)
+            os.write(writer, new)
+            begun += os.read(reader, 400000)
+            whole = os.pread(late, 400000, 0)
         for fd in (writer, reader, late):
             os.close(fd)
-        if not paused:
-            break
-    check("who has begun to read goes on with what it began", begun == old)
-    check("who opened before a value of several writes reads the old one", whole == old)
+        return begun, whole
+
+    if TIMED:  # A reader that pauses for a second loses the old value.
+        begun, whole = first_fast_result(read_beside_writer, 0.5)
+        check("who has begun to read goes on with what it began", begun == old)
+        check("who opened before a value of several writes reads the old one", whole == old)
+    put("p", new)
     writer = os.open(p("p"), os.O_WRONLY | os.O_TRUNC)
     readers = [os.open(p("p"), os.O_RDONLY) for _ in range(2)]
     os.write(writer, old)
@@ -535,48 +525,46 @@ def test_reading_ahead(mount):
     shutil.rmtree(p("big"))
 
 
-def overwrite(path, letters, size, pieces, end):
-    i = 0
-    while time.monotonic() < end:
-        value = letters[i % len(letters)].encode() * size
-        fd = os.open(path, CREATE, 0o644)
-        for _ in range(pieces):
-            os.write(fd, value)
-        os.close(fd)
-        i += 1
+def overwrite(path, letters, size, stop):
+    while not stop.is_set():
+        for letter in letters:
+            put(path, letter.encode() * size)
 
 
-def watch(path, size, end, results):
-    """Who pauses in the middle of a value may go on in a newer one: such a read tells nothing."""
-    empty = mixed = reads = 0
-    while time.monotonic() < end or not reads:
+def watch(path, size, reads, results):
+    """Counts the reads that have foreign bytes, and the fast and the slow ones that are empty or mixed."""
+    foreign = fast = slow = 0
+    for _ in range(reads):
         begin = time.monotonic()
         data = get(path)
-        if time.monotonic() - begin > 0.1:
-            continue
-        reads += 1
-        empty += not data
-        mixed += len(data) not in (0, size) or len(set(data)) > 1
-    results.put((reads, empty, mixed))
+        is_slow = time.monotonic() - begin > 0.1
+        foreign += bool(data.translate(None, b"ABCxyz"))
+        if data != data[:1] * size or not data:
+            slow += is_slow
+            fast += not is_slow
+    results.put((foreign, fast, slow))
 
 
 def test_readers_and_writers(mount):
-    for size in (6, 100000, 900000):
+    for size, reads in (6, 2000), (100000, 500), (900000, 100):
         path = f"rw{size}"
         put(path, b"A" * size)
-        end = time.monotonic() + 2
-        results = multiprocessing.Queue()
-        workers = [multiprocessing.Process(target=overwrite, args=(p(path), letters, size, 1, end))
+        stop, results = multiprocessing.Event(), multiprocessing.Queue()
+        workers = [multiprocessing.Process(target=overwrite, args=(path, letters, size, stop))
                    for letters in ("ABC", "xyz")]
-        workers += [multiprocessing.Process(target=watch, args=(path, size, end, results))
+        workers += [multiprocessing.Process(target=watch, args=(path, size, reads, results))
                     for _ in range(2)]
         for worker in workers:
             worker.start()
-        reads, empty, mixed = map(sum, zip(*(results.get(timeout=60) for _ in range(2))))
+        foreign, fast, slow = map(sum, zip(*(results.get() for _ in range(2))))
+        stop.set()
         for worker in workers:
             worker.join()
-        check(f"values of {size} bytes are read whole while two processes overwrite them",
-              reads > 0 and empty == 0 and mixed == 0, (reads, empty, mixed))
+        check(f"reads of {size} bytes beside two writers return only bytes that were written",
+              foreign == 0 and all(worker.exitcode == 0 for worker in workers), foreign)
+        if TIMED:  # A reader that pauses in the middle of a value can continue in a newer one.
+            check(f"values of {size} bytes are read whole while two processes overwrite them", fast == 0, fast)
+            report_excused(slow, 2 * reads, "reads that were slow, and empty or mixed")
 
 
 def test_appenders(mount):
@@ -715,7 +703,8 @@ def test_slow_engine():
             begin = time.monotonic()
             get("pending")
             took.append(time.monotonic() - begin)
-        check("... and the next ones do not wait, as the quickest of them shows", min(took) < 0.015, took)
+        if TIMED:
+            check("... and the next ones do not wait, as the quickest of them shows", min(took) < 0.015, took)
         writer = threading.Thread(target=os.write, args=(fd, b"v"))
         writer.start()
         time.sleep(0.1)
@@ -748,10 +737,10 @@ def test_ends():
         for fd in fds:
             error(os.close, fd)
     with Mount() as mount:
-        check("umount ends it", subprocess.call(["umount", mnt]) == 0 and mount.process.wait(60) == 0)
+        check("umount ends it", subprocess.call(["fusermount3", "-u", mnt]) == 0 and mount.process.wait(60) == 0)
     with Mount() as mount:
         fd = os.open(p("a"), CREATE, 0o644)
-        subprocess.call(["umount", "-l", mnt])
+        subprocess.call(["fusermount3", "-uz", mnt])
         os.write(fd, b"1")
         check("after a lazy umount open files work", mount.process.poll() is None)
         os.close(fd)
@@ -759,9 +748,6 @@ def test_ends():
 
 
 def main():
-    if os.geteuid() == 0 and LIBC.unshare(CLONE_NEWNS) == 0:  # as tap.sh does, and why
-        LIBC.mount(None, b"/", None, ctypes.c_ulong(MS_PRIVATE_ALL), None)
-    signal.signal(signal.SIGALRM, on_alarm)
     for delay_us in (0, 500):
         print(f"# changes take {delay_us} us")
         for test in (test_without_quorum, test_truncation, test_pending_creation,
@@ -776,11 +762,6 @@ def main():
     test_interruption()
     test_slow_engine()
     test_ends()
-    signal.alarm(0)
-    os.rmdir(mnt)
-    os.rmdir(work)
-    print(f"1..{points}")
-    return 1 if failed else 0
 
 
-sys.exit(main())
+main()

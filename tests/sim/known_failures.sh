@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# known_failures.sh SIM - runs the lines of known_failures.txt and reports them in TAP. A run that
+# fails as described is an expected failure. A run that passes, or fails in another way, is a failure.
+set -u
+
+sim=${1:?Usage: tests/sim/known_failures.sh SIM}
+points=0 status=0
+while IFS='|' read -r arguments symptom defect; do
+  read -ra arguments <<<"$arguments"
+  read -r symptom <<<"$symptom"
+  points=$((points + 1))
+  if ! output=$("$sim" "${arguments[@]}" 2>&1) && [[ $output == *"$symptom"* ]]; then
+    echo "not ok $points - tests/sim/run.sh ${arguments[*]} # TODO$defect"
+  else
+    echo "not ok $points - tests/sim/run.sh ${arguments[*]} no longer fails with '$symptom'"
+    tail -5 <<<"$output" | sed 's/^/# /'
+    status=1
+  fi
+done < <(grep -v '^#' "$(dirname "$0")/known_failures.txt")
+echo "1..$points"
+exit "$status"
