@@ -22,7 +22,7 @@ Tiers:
   (none)             unit tests, the simulator and real mounts that cover the main job.
                      Needs no root. Takes less than 5 minutes, including the build.
   --full             also all other mount tests, mutations, a core set over etcd and S3,
-                     sanitizers and linters.
+                     sanitizers and linters. Takes less than 15 minutes more.
   --system           tests that change the machine, and everything over etcd. Needs root.
                      It first lists what it will do.
   --soak [DURATION]  random tests with fresh seeds, fuzzers and long stress runs. No test

@@ -4,6 +4,13 @@
  * Each is a test point of its own; the first one that fails ends the process. */
 #include "hand.h"
 
+static const char *requested_path;
+
+void hand_add_known_failure(const char *path, GTestFunc scenario) {
+  if (g_strcmp0(path, requested_path) == 0)
+    g_test_add_func(path, scenario);
+}
+
 int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   char quiet[] = "-q", points[] = "--tap", names[] = "-l", only[] = "-p";
   char *how = list ? names : tap ? points : quiet;
@@ -11,6 +18,7 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   char **argv = arguments;
   int argc = path != NULL ? 4 : 2;
   g_test_init(&argc, &argv, NULL);
+  requested_path = path;
   directed_batches_add();
   directed_starts_add();
   directed_sizes_add();

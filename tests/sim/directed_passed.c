@@ -2,20 +2,6 @@
  * afterwards is void (partial_starts.c). */
 #include "hand.h"
 
-/* Of what the request sends only these nodes get any; then the daemon is killed. */
-static void leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request) {
-  const guint types = HAND_TYPE(APPLY) | HAND_TYPE(INTENT) | HAND_TYPE(COMMIT);
-  for (guint i = 1; i <= hand->nodes; i++)
-    hand_lose(hand, i, qfs_set_has(nodes, i) ? 0 : types);
-  hand_submit(hand, request);
-  hand_run(hand, 10000);
-  g_assert_false(hand_is_answered(request));
-  hand_kill(hand);
-  qfs_request_free(request);
-  for (guint i = 1; i <= hand->nodes; i++)
-    hand_lose(hand, i, 0);
-}
-
 /* Nodes 1 and 4 are away, so that what is at both of them and only there is blocked. */
 static void start_without(Hand *hand, QfsNodeSet away) {
   g_autofree char *blocked = hand_key(hand, "blocked", NODES(1, 4, 5));
@@ -51,7 +37,7 @@ static void check_removed_directory(Return how) {
   g_autofree char *first = child_of(hand, dir, "first"), *second = child_of(hand, dir, "second");
   g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at(hand, NODES(4), hand_rmdir_request(dir));
+  hand_leave_at(hand, NODES(4), hand_rmdir_request(dir));
   g_assert_cmpint(hand_row(hand, 4, dir)->kind, ==, QFS_KIND_TOMBSTONE);
   start_without(hand, NODES(1, 4));
   g_assert_cmpint(hand_put(hand, first, "value"), ==, QFS_OK);
@@ -88,7 +74,7 @@ static void test_condition(void) {
   hidden->if_timestamp = swap->if_timestamp = 5;
   g_assert_cmpint(hand_wait(hand, first), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at(hand, NODES(4), hidden);
+  hand_leave_at(hand, NODES(4), hidden);
   start_without(hand, NODES(1, 4));
   g_assert_cmpint(hand_wait(hand, swap), ==, QFS_OK);
   return_of_4(hand, NEXT_LIFE);
@@ -108,7 +94,7 @@ static void test_exclusive(void) {
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at(hand, NODES(4), hidden);
+  hand_leave_at(hand, NODES(4), hidden);
   start_without(hand, NODES(1, 4));
   g_assert_cmpint(hand_wait(hand, other), ==, QFS_OK);
   return_of_4(hand, NEXT_LIFE);
@@ -124,7 +110,7 @@ static void test_batch(void) {
                   *to = hand_key(hand, "to", NODES(1, 4, 5));
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at(hand, NODES(4), hand_two_keys(QFS_REQUEST_RENAME, from, to));
+  hand_leave_at(hand, NODES(4), hand_two_keys(QFS_REQUEST_RENAME, from, to));
   g_assert_cmpuint(hand_intents(hand, 4), ==, 1);
   start_without(hand, NODES(1, 4));
   hand_assert_value(hand, from, "value");
@@ -169,7 +155,7 @@ static void test_united(void) {
                   *child = child_of(hand, dir, "child");
   g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
-  leave_at(hand, NODES(4), hand_rmdir_request(dir));
+  hand_leave_at(hand, NODES(4), hand_rmdir_request(dir));
   hand->away = NODES(4);
   g_assert_true(hand_start(hand));
   g_assert_cmpint(hand_put(hand, child, "value"), ==, QFS_OK);
@@ -212,7 +198,7 @@ static void check_directory_of_four(gboolean is_settled, QfsNodeSet removed_at,
   g_assert_cmpint(hand_wait(hand, hand_mkdir_request(dir)), ==, QFS_OK);
   if (is_settled)
     hand_settle(hand, qfs_set_all(7));
-  leave_at(hand, removed_at, hand_rmdir_request(dir));
+  hand_leave_at(hand, removed_at, hand_rmdir_request(dir));
   unite_without(hand, dir, missing);
   g_assert_cmpint(hand_row(hand, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
   hand_free(hand);
@@ -234,7 +220,7 @@ static void test_void_is_left(void) {
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4, 6));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(7));
-  leave_at(hand, NODES(3, 4), hand_put_request(key, "hidden"));
+  hand_leave_at(hand, NODES(3, 4), hand_put_request(key, "hidden"));
   hand->away = NODES(3, 4);
   g_assert_true(hand_start(hand));
   g_assert_cmpint(hand_put(hand, "other", "value"), ==, QFS_OK);
@@ -345,7 +331,7 @@ static void test_first_to_return(void) {
   hand_take_away(hand, 2);
   hand_take_away(hand, 3);
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
+  hand_leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   return_of_4_before_2_and_3(hand);
   check_copies(hand, key, NODES(2, 3));
   hand_free(hand);
@@ -358,7 +344,7 @@ static void test_nobody_can_tell(void) {
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   hand_take_away(hand, 2);
   hand_take_away(hand, 3);
-  leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
+  hand_leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   return_of_4_before_2_and_3(hand);
   hand_run(hand, HAND_SECOND);
   for (guint i = 2; i <= 3; i++) /* whether it counts or not */
@@ -372,7 +358,7 @@ static void test_silent_owner(void) {
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
-  leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
+  hand_leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   hand->away = NODES(4);
   g_assert_true(hand_start(hand));
   hand_take_away(hand, 3);
@@ -389,7 +375,30 @@ static void test_silent_owner(void) {
   hand_free(hand);
 }
 
+/* An unacknowledged write reaches only node 1. The store restarts without that node and removes the
+ * directory. Later, recovery has to rely on node 1, and it revives the write. */
+static void test_write_returns_in_removed_directory(void) {
+  Hand *hand = hand_new(3, 2);
+  g_autofree char *dir = hand_key(hand, "dir", NODES(2, 3)), *prefix = hand_in(dir, "file");
+  g_autofree char *file = hand_key(hand, prefix, NODES(1, 2));
+  g_assert_cmpint(hand_mkdir(hand, dir), ==, QFS_OK);
+  hand_settle(hand, qfs_set_all(3));
+  hand_leave_at(hand, NODES(1), hand_put_request(file, "revived"));
+  hand->away = NODES(1);
+  g_assert_true(hand_start(hand));
+  g_assert_cmpint(hand_rmdir(hand, dir), ==, QFS_OK);
+  hand_kill(hand);
+  hand->away = NODES(2);
+  g_assert_true(hand_start(hand));
+  hand->away = 0;
+  hand_settle(hand, qfs_set_all(3));
+  hand_assert_value(hand, file, NULL);
+  hand_free(hand);
+}
+
 void directed_passed_add(void) {
+  hand_add_known_failure("/known/write-returns-in-removed-directory",
+                         test_write_returns_in_removed_directory);
   g_test_add_func("/passed/removal-of-a-directory-at-who-is-united", test_united);
   g_test_add_func("/passed/four-replicas-and-a-holder-is-left", test_holder_is_left);
   g_test_add_func("/passed/four-replicas-and-a-later-row-is-left", test_later_row_is_left);

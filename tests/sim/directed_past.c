@@ -647,7 +647,28 @@ static void test_scrub_beside_garbage(void) {
   hand_free(hand);
 }
 
+/* An unacknowledged write reaches only node 1. The store restarts without that node and takes a
+ * snapshot. Later, recovery has to rely on node 1, and the write appears in the snapshot. */
+static void test_write_returns_in_snapshot(void) {
+  Hand *hand = hand_of_past(2, 0);
+  g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
+  hand_leave_at(hand, NODES(1), hand_put_request(key, "revived"));
+  hand->away = NODES(1);
+  g_assert_true(hand_start(hand));
+  const guint64 moment = snapshot(hand, "without");
+  assert_fails(hand, moment, key, QFS_NOT_FOUND);
+  hand_kill(hand);
+  hand->away = NODES(2);
+  g_assert_true(hand_start(hand));
+  hand->away = 0;
+  hand_settle(hand, ALL);
+  g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
+  assert_fails(hand, moment, key, QFS_NOT_FOUND);
+  hand_free(hand);
+}
+
 void directed_past_add(void) {
+  hand_add_known_failure("/known/write-returns-in-snapshot", test_write_returns_in_snapshot);
   g_test_add_func("/past/a-void-moment-stays-gone", test_void_moment);
   g_test_add_func("/past/a-scrub-beside-an-uncollected-version", test_scrub_beside_garbage);
   g_test_add_func("/past/as-the-table-in-memory", test_as_the_table);

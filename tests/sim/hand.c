@@ -468,6 +468,19 @@ QfsStatus hand_wait(Hand *hand, QfsRequest *request) {
   return status;
 }
 
+void hand_leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request) {
+  const guint types = HAND_TYPE(APPLY) | HAND_TYPE(INTENT) | HAND_TYPE(COMMIT);
+  for (guint i = 1; i <= hand->nodes; i++)
+    hand_lose(hand, i, qfs_set_has(nodes, i) ? 0 : types);
+  hand_submit(hand, request);
+  hand_run(hand, 10000);
+  g_assert_false(hand_is_answered(request));
+  hand_kill(hand);
+  qfs_request_free(request);
+  for (guint i = 1; i <= hand->nodes; i++)
+    hand_lose(hand, i, 0);
+}
+
 QfsRequest *hand_put_request(const char *key, const char *value) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;

@@ -91,6 +91,9 @@ void hand_deliver_kept(Hand *hand); /* and keeps no more */
 void hand_submit(Hand *hand, QfsRequest *request);
 gboolean hand_is_answered(const QfsRequest *request);
 QfsStatus hand_wait(Hand *hand, QfsRequest *request); /* frees it */
+/* Submits the request so that only these nodes receive its writes, kills the daemon before the
+ * answer, and frees the request. */
+void hand_leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request);
 QfsRequest *hand_put_request(const char *key, const char *value);
 QfsRequest *hand_append_request(const char *key, const char *value);
 /* RENAME, LINK */
@@ -137,6 +140,8 @@ QfsNodeMeta hand_meta(Hand *hand, guint node);
 
 /* `path` NULL: all of them. `list`: prints their names instead, in the order in which they run. */
 int hand_run_directed(char *program, char *path, gboolean tap, gboolean list);
+/* Registers a scenario of known_failures.txt. It runs only if --scenario names it exactly. */
+void hand_add_known_failure(const char *path, GTestFunc scenario);
 void directed_batches_add(void);
 void directed_starts_add(void);
 void directed_sizes_add(void);

@@ -81,13 +81,19 @@ try() {
   return 1
 }
 
+# passes_with_all_rules SCENARIO: many mutations share a scenario, so a pass is remembered.
+passes_with_all_rules() {
+  local passed=$work/passed${1//\//-}
+  [ -e "$passed" ] || { "$sim" --scenario "$1" >/dev/null 2>&1 && : >"$passed"; }
+}
+
 # directed NAME SCENARIO...: prints the first that fails, and how, if it passes with the rule.
 directed() {
   local name=$1 scenario out
   shift
   for scenario; do
     out=$(ulimit -t 30 && "$sim" --break "$name" --scenario "$scenario" --tap directed 2>&1) && continue
-    "$sim" --scenario "$scenario" >/dev/null 2>&1 || continue
+    passes_with_all_rules "$scenario" || continue
     printf '%s: %s\n' "$scenario" "$(grep -m 1 -o -E 'assertion failed.*|ERROR:.*' <<<"$out" | cut -c 1-160)"
     return 0
   done
@@ -105,6 +111,7 @@ catch() {
     ;;
   ?*) if try "$name" "${hint[0]}" 1 "${hint[@]:1}"; then return 0; fi ;;
   esac
+  echo "# the hint for $name is out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
   if directed "$name" "${scenarios[@]}"; then return 0; fi
   case $name in storage_*) storage=(--storage sqlite) n=$((seeds / 5)) first=20 ;; esac # the model of storage has none of them
   [ "$first" -lt "$n" ] || first=$n
