@@ -42,20 +42,20 @@ quorumfs_exe = executable('quorumfs', program_sources, etcd_build,
   link_depends: etcd_module, install: true)
 install_symlink('mount.fuse.quorumfs', pointing_to: get_option('prefix') / get_option('bindir') / 'quorumfs',
   install_dir: get_option('sbindir'), install_tag: 'runtime')
-configure_file(input: 'fs/quorumfs.1', output: 'quorumfs.1', capture: true, # names files where they are installed
+configure_file(input: 'fs/doc/quorumfs.1', output: 'quorumfs.1', capture: true, # names files where they are installed
   command: ['sed', 's,/usr/share/doc/,' + get_option('prefix') / get_option('datadir') / 'doc/,', '@INPUT@'],
   install: true, install_dir: get_option('mandir') / 'man1')
-install_data('fs/quorumfs.bash', rename: 'quorumfs', install_dir: get_option('datadir') / 'bash-completion/completions')
-install_data('fs/quorumfs.zsh', rename: '_quorumfs', install_dir: get_option('datadir') / 'zsh/site-functions')
-install_data('fs/quorumfs.fish', install_dir: get_option('datadir') / 'fish/vendor_completions.d')
-configure_file(input: 'fs/quorumfs@.service', output: 'quorumfs@.service', capture: true,
+install_data('fs/dist/quorumfs.bash', rename: 'quorumfs', install_dir: get_option('datadir') / 'bash-completion/completions')
+install_data('fs/dist/quorumfs.zsh', rename: '_quorumfs', install_dir: get_option('datadir') / 'zsh/site-functions')
+install_data('fs/dist/quorumfs.fish', install_dir: get_option('datadir') / 'fish/vendor_completions.d')
+configure_file(input: 'fs/dist/quorumfs@.service', output: 'quorumfs@.service', capture: true,
   command: ['sed', 's,/usr/bin/,' + get_option('prefix') / get_option('bindir') + '/,', '@INPUT@'],
   install: true, install_dir: get_option('prefix') / 'lib/systemd/system')
-install_data('fs/monitoring/alerts.yml', 'fs/monitoring/grafana.json', install_dir: get_option('datadir') / 'doc/quorumfs/monitoring')
-install_data('fs/NEWS', install_dir: get_option('datadir') / 'doc/quorumfs')
+install_data('fs/dist/monitoring/alerts.yml', 'fs/dist/monitoring/grafana.json', install_dir: get_option('datadir') / 'doc/quorumfs/monitoring')
+install_data('fs/doc/NEWS', install_dir: get_option('datadir') / 'doc/quorumfs')
 # ninja -C build deb: a Debian package of all that.
 run_target('deb', depends: quorumfs_exe,
-  command: [find_program('fs/deb.sh'), meson.project_build_root(), meson.project_source_root(), meson.project_version()])
+  command: [find_program('fs/dist/deb.sh'), meson.project_build_root(), meson.project_source_root(), meson.project_version()])
 foreach page : ['backup.md', 'files.md', 'many-machines.md', 'operating.md', 'scripts.md', 'security.md'] # without the comments that name tests
   configure_file(input: 'fs/doc' / page, output: page, capture: true,
     command: ['sed', '-zE', 's/\\n? *<!--([^-]|-[^-]|--[^>])*-->//g', '@INPUT@'],

@@ -201,7 +201,7 @@ typedef struct {
    * and the process is to end soon. */
   gboolean (*close)(QfsEngine *engine, guint timeout_ms);
 
-  /* Only the engine of a shared store has these (shared.h). */
+  /* Only the engine of a shared store has these (multihost.h). */
 
   /* Sets the listener; NULL: none. On return the former one is not called any more. */
   void (*listen)(QfsEngine *engine, QfsForeignFunc func, gpointer user_data);

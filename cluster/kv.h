@@ -27,7 +27,7 @@
  *      QFS_HOLD_NOTHING may come at any time.
  *  T8. A record that it writes wins over the version that it read (record.h R2).
  *
- * The past is optional (`has_past`, cluster/moments.h). An engine that has it promises:
+ * The past is optional (`has_past`, cluster/retention.h). An engine that has it promises:
  *  T9. A moment shows each transaction that was answered before the moment was asked for, and none
  *      that began after it was made. It shows a transaction whole, or not at all.
  *  T10. At request->moment, `get` answers with the version that the key had then, and always with

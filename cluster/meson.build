@@ -3,9 +3,9 @@ cluster_sources = files(
   'engine.c',
   'hybrid_clock.c',
   'kv.c',
-  'moments.c',
+  'multihost.c',
   'request.c',
-  'shared.c',
+  'retention.c',
   'status.c',
   'value_layout.c',
 )

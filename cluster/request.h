@@ -8,8 +8,8 @@
  */
 #pragma once
 
-#include "cluster/moments.h"
-#include "cluster/shared.h"
+#include "cluster/multihost.h"
+#include "cluster/retention.h"
 #include "cluster/status.h"
 #include "storage/replica.h"
 
@@ -80,7 +80,7 @@ typedef enum {
    * past (kv.h). */
   QFS_REQUEST_MOMENTS,
 
-  /* Only the engine of a shared store serves these (shared.h). */
+  /* Only the engine of a shared store serves these (multihost.h). */
 
   /* This host has a file open whose last name another host removed. `record` is its last version,
    * whole, and `key` is "/orphan/NUMBER". The file goes on there, for all hosts that keep it, until

@@ -1,18 +1,18 @@
 /* fs.c - see fs.h: mounting and unmounting. */
-#include "fs/kernel/atime.h"
-#include "fs/kernel/coherence.h"
-#include "fs/kernel/foreign.h"
-#include "fs/kernel/handle.h"
-#include "fs/kernel/name_limit.h"
-#include "fs/kernel/names.h"
-#include "fs/kernel/notify.h"
-#include "fs/kernel/patches.h"
-#include "fs/kernel/paths.h"
-#include "fs/kernel/transport.h"
-#include "fs/kernel/walks.h"
-#include "fs/ops/ops_control.h"
-#include "fs/ops/ops_lock.h"
-#include "fs/past/past.h"
+#include "fs/file/handle.h"
+#include "fs/file/patches.h"
+#include "fs/fuse/notify.h"
+#include "fs/fuse/transport.h"
+#include "fs/history/history.h"
+#include "fs/inode/atime.h"
+#include "fs/inode/eviction.h"
+#include "fs/inode/links.h"
+#include "fs/inode/path.h"
+#include "fs/multihost/invalidate.h"
+#include "fs/multihost/path_walk.h"
+#include "fs/multihost/validity.h"
+#include "fs/ops/control.h"
+#include "fs/ops/lock.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -141,7 +141,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
       FUSE_CAP_EXPIRE_ONLY | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL |
       /* the umask counts only where there is no default list */
       FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT;
-  /* Not: killpriv (transport.h asks for its successor), automatic
+  /* Not: killpriv (fs/fuse/transport.h asks for its successor), automatic
    * invalidation (a database's pages would go after each write), explicit invalidation only (a size
    * that is told anew makes the kernel drop all pages, which does no harm), splicing (values are in
    * memory anyway). */

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "cluster/engine.h"
-#include "fs/mount/own_mount.h"
+#include "fs/daemon/own_mount.h"
 
 #include <sys/types.h>
 
@@ -31,15 +31,16 @@ typedef struct {
   gboolean
       allow_other; /* users other than the mounter may enter; needs user_allow_other if not root */
   gboolean read_only; /* mounted "ro" */
-  /* times of last reading are not kept: at all, of directories (atime.h) */
+  /* times of last reading are not kept: at all, of directories (fs/inode/atime.h) */
   gboolean noatime, nodiratime;
   gboolean uring; /* FUSE over io_uring, where the kernel offers it; not for a shared store */
   gboolean debug; /* libfuse prints every request */
   guint threads;  /* session threads; 0: 3 */
   /* where the metrics are served, too, for `status` to tell; NULL: nowhere */
   const char *metrics_url;
-  guint cached_names; /* files that the kernel may know at once (name_limit.h); 0: the default */
-  uid_t uid;          /* owner of the root directory when it has to be created */
+  guint
+      cached_names; /* files that the kernel may know at once (fs/inode/eviction.h); 0: the default */
+  uid_t uid;        /* owner of the root directory when it has to be created */
   gid_t gid;
   const char *const *fuse_options; /* NULL-terminated values for libfuse's -o ("noexec",
                                       "max_read=..."); may be NULL */
@@ -63,7 +64,7 @@ int qfs_fs_run(QfsFs *fs);
  * Async-signal-safe; may be called before run and more than once. */
 void qfs_fs_stop(QfsFs *fs);
 
-/* The mount, as long as it is there: own_mount.h. */
+/* The mount, as long as it is there: fs/daemon/own_mount.h. */
 QfsOwnMount qfs_fs_own_mount(const QfsFs *fs);
 
 /* What .quorumfs/metrics says, newly allocated. Any thread; blocks on no disk. */

@@ -1,15 +1,15 @@
 # The library of the FUSE front end (fs.h, control/control.h). The commands and the daemon's start-up
 # code go into program_sources instead.
 fs_sources = files('fs.c')
-program_sources += files('serve.c')
 subdir('cli')
 subdir('control')
-subdir('copy')
-subdir('kernel')
-subdir('mount')
+subdir('daemon')
+subdir('file')
+subdir('fuse')
+subdir('history')
+subdir('inode')
+subdir('multihost')
 subdir('ops')
-subdir('past')
-subdir('undelete')
 subdir('util')
 
 # The version has a header of its own, so that changing it recompiles few files.

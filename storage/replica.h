@@ -120,7 +120,7 @@ typedef struct {
   /* known: nothing above this operation was acknowledged, and all up to it is settled ... */
   guint64 rested;
   /* ... unless this is greater: the first operation since then; 0: none.
-   * cluster/replicas/replication/rest.c */
+   * cluster/replicas/replication/idle.c */
   guint64 woken;
   gboolean has_view;
   QfsView view;

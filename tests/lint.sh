@@ -21,7 +21,7 @@ packages_require default llvm || exit 2
 format() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
 
 check_scripts() {
-  { printf '%s\n' mount.sh .ci/run fs/quorumfs.bash && find fs tests -name '*.sh'; } | xargs shellcheck -x --severity=warning
+  { printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh'; } | xargs shellcheck -x --severity=warning
 }
 
 # The tests compile many of the product's files a second time. Their commands are left out, so that

@@ -2,7 +2,7 @@
  * machine.
  *
  * Owns: who is in sync (view.c), which operations are in flight (replicated_write.c), what each
- * request still needs (op.c and the op_*.c files), the clock (hybrid_clock.c), settling (settle.c),
+ * request still needs (op.c and the op_*.c files), the clock (hybrid_clock.c), settling (cluster/replicas/replication/sync.c),
  * start and rejoin (recovery.c, catchup.c). Leaves to others: threads and queues (env), durable
  * state (node.c, storage/).
  *
@@ -19,7 +19,7 @@
  *  C5. The settled mark passes an operation only when all in-sync holders have it on stable
  *      storage.
  *  C6. While something acknowledged is not settled a majority of the nodes knows that there is
- *      something (rest.c): only where nobody does may a start take it for certain that nodes which
+ *      something (cluster/replicas/replication/idle.c): only where nobody does may a start take it for certain that nodes which
  *      are missing have nothing newer.
  *
  * Threading: one event at a time (env.h E2); no function blocks.

@@ -6,10 +6,10 @@
 
 #include "cluster/hybrid_clock.h"
 #include "cluster/replicas/coordinator.h"
+#include "cluster/replicas/history/history.h"
 #include "cluster/replicas/listeners.h"
 #include "cluster/replicas/membership/peer.h"
 #include "cluster/replicas/membership/view.h"
-#include "cluster/replicas/past/past.h"
 #include "cluster/replicas/protocol/placement.h"
 #include "cluster/replicas/rebalance/rebalance.h"
 #include "cluster/replicas/recovery/start.h"

@@ -5,9 +5,9 @@ cluster_sources += files(
   'waiters.c',
 )
 subdir('gc')
+subdir('history')
 subdir('membership')
 subdir('node')
-subdir('past')
 subdir('protocol')
 subdir('rebalance')
 subdir('recovery')

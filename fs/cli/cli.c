@@ -1,13 +1,13 @@
 #include "fs/cli/cli.h"
 
 #include "fs/control/control.h"
-#include "fs/mount/mountpoint.h"
-#include "fs/mount/remount.h"
+#include "fs/daemon/mountpoint.h"
+#include "fs/daemon/remount.h"
 #include "fs/util/failure.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
-#include "storage/files/dying.h"
+#include "storage/files/exiting_process.h"
 #include "storage/replica.h"
 
 #include <errno.h>

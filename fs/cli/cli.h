@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "fs/mount/mountpoint.h"
+#include "fs/daemon/mountpoint.h"
 
 #include <glib.h>
 #include <json-glib/json-glib.h>
@@ -36,7 +36,7 @@ int cli_undelete(int argc, char **argv);
  * process does. `existing`: no store is made. Exit status; *out_daemon is 0 if none was started. */
 int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon);
 
-/* What went wrong, for scripts: cli_error.c has the words. */
+/* What went wrong, for scripts: error.c has the words. */
 typedef enum {
   CLI_CODE_FAILED, /* nothing of the following */
   CLI_CODE_USAGE,
@@ -141,7 +141,7 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser,
                              GError **error);            /* the same, of its text */
 gint64 cli_number(JsonObject *status, const char *name); /* 0: it has none of this name */
 
-/* Work in the background that `now`, written to .quorumfs/COMMAND, asks for: cli_run.c. */
+/* Work in the background that `now`, written to .quorumfs/COMMAND, asks for: background_job.c. */
 typedef struct CliRun CliRun;
 struct CliRun {
   const char *command;

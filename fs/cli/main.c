@@ -1,6 +1,6 @@
 /* main.c - the quorumfs program: finds the subcommand and hands over to it. */
 #include "fs/cli/cli.h"
-#include "fs/mount/options.h"
+#include "fs/daemon/options.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -2,13 +2,13 @@
  * writing do. */
 #include "fs/control/control_private.h"
 
-#include "fs/control/control_copy.h"
-#include "fs/control/control_verdict.h"
+#include "fs/control/copy.h"
+#include "fs/control/status/verdict.h"
 #include "fs/util/errno_map.h"
 #include "fs/util/failure.h"
 #include "fs/util/log.h"
-#include "fs/util/moment_name.h"
 #include "fs/util/printable.h"
+#include "fs/util/snapshot_name.h"
 
 #include <errno.h>
 #include <fcntl.h>

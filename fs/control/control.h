@@ -2,7 +2,7 @@
  *
  * Owns: the virtual tree (names, modes, contents, commands) and the request protocol of `rpc`,
  * which the command line's put and delete use. Leaves to others: inodes, handles and FUSE replies
- * (ops_control.c), the command line's side (cli_*.c).
+ * (fs/ops/control.c), the command line's side (cli_*.c).
  *
  * Paths are relative to .quorumfs, without leading '/': "" is the directory itself, "status",
  * "nodes", "nodes/1", "nodes/1/state". The tree never depends on a node being up and touches no
@@ -10,7 +10,7 @@
  * about it fails with EHOSTDOWN while node I is closed. Modes and names there are for others to ask
  * for (qfs_control_key_lookup).
  *
- * `rpc` is for quorumfs's own commands, and for all users: they may do by it what permits.h says.
+ * `rpc` is for quorumfs's own commands, and for all users: they may do by it what fs/inode/access.h says.
  * One open handle is one request. Its first line is
  *
  *     put TIMESTAMP|- UMASK KEY
@@ -25,7 +25,7 @@
  * read drops everything.
  * A key that is created gets the owner, mode and access lists that open(2) would give it.
  *
- * `copy` is for `quorumfs copy`: control_copy.h.
+ * `copy` is for `quorumfs copy`: copy.h.
  *
  * `events` tells acknowledged changes: events.h; to other users than the one who mounted the store,
  * and root, those that they may see: watchers.h. All other names are for these two: `log`,
@@ -38,11 +38,11 @@
  */
 #pragma once
 
-#include "fs/kernel/permits.h"
+#include "fs/inode/access.h"
 
 #include "cluster/engine.h"
-#include "fs/kernel/busiest.h"
-#include "fs/kernel/operations.h"
+#include "fs/control/metrics/hot_keys.h"
+#include "fs/control/metrics/latency.h"
 
 #include <sys/types.h>
 

@@ -3,7 +3,7 @@
 
 #include "fs/control/control.h"
 #include "fs/control/events.h"
-#include "fs/control/status_values.h"
+#include "fs/control/status/format.h"
 #include "fs/control/watchers.h"
 
 G_BEGIN_DECLS
@@ -41,12 +41,12 @@ gboolean control_trusts(const QfsCaller *caller);
 /* What people call the key, newly allocated; NULL for NULL. */
 char *control_path_of(QfsControl *control, const char *key);
 
-/* control_status.c, control_metrics.c: the texts. `status` is borrowed. */
+/* fs/control/status/status.c, fs/control/metrics/prometheus.c: the texts. `status` is borrowed. */
 char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status);
 /* with_log: it ends with the command that shows the log, for who may read that. */
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
                           gboolean with_log);
-/* status_past.c. Snapshots and moments are told one by one only `with_names`. */
+/* fs/control/status/history.c. Snapshots and moments are told one by one only `with_names`. */
 void control_append_past(GString *out, const QfsEngineStatus *status, gboolean with_names);
 void control_add_past(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
 char *control_gc_text(const QfsEngineStatus *status);
@@ -59,12 +59,12 @@ const char *control_state_name(QfsNodeState state);
 gboolean control_node_reports(const QfsNodeStatus *node);
 char *control_node_state_text(const QfsNodeStatus *node); /* "catching-up 41%", no line end */
 
-/* control_keys.c: bytes of the value `record` as node `node` has them; 0, or as for the lookup, or
+/* replica_keys.c: bytes of the value `record` as node `node` has them; 0, or as for the lookup, or
  * ENODATA (they are at other nodes), ESTALE (replaced meanwhile). */
 int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
                      gsize size, GBytes **out_data);
 
-/* control_faults.c */
+/* faults.c */
 typedef enum { CONTROL_DELAY, CONTROL_DROP, CONTROL_PARTITION } ControlFault;
 char *control_fault_text(QfsControl *control, ControlFault fault,
                          guint node); /* node: not for PARTITION */
@@ -74,7 +74,7 @@ gboolean control_faults_allowed(QfsControl *control, const char *path);
  * borrowed. */
 int control_fault_write(QfsControl *control, ControlFault fault, guint node, GBytes *data);
 
-/* control_rpc.c: from begin to end `key` is called `path` (may be NULL); both are borrowed. */
+/* rpc.c: from begin to end `key` is called `path` (may be NULL); both are borrowed. */
 typedef struct {
   GList link; /* in control->sent */
   const char *key, *path;
@@ -82,7 +82,7 @@ typedef struct {
 void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key, const char *path);
 void control_sent_end(QfsControl *control, ControlSent *sent);
 
-/* control_rpc.c: one request of the command line. Calls on one object never overlap. */
+/* rpc.c: one request of the command line. Calls on one object never overlap. */
 typedef struct ControlRpc ControlRpc;
 /* Requests take memory. So many may be open of another user, and of all other users. */
 #define CONTROL_RPC_USER_MAX 256

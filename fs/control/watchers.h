@@ -19,7 +19,7 @@
 #pragma once
 
 #include "fs/control/events.h"
-#include "fs/kernel/permits.h"
+#include "fs/inode/access.h"
 
 G_BEGIN_DECLS
 

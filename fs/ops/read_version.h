@@ -2,7 +2,7 @@
  * `quorumfs get --json`.
  *
  * Extended attributes tell the newest version, which need not be the one that an open file shows
- * (handle.h H3). This tells the one that all reads since the last one at offset 0 were answered
+ * (fs/file/handle.h H3). This tells the one that all reads since the last one at offset 0 were answered
  * from, of a file that was opened with O_DIRECT: other reads are answered by the kernel's pages.
  *
  * Errors: EAGAIN: they were answered from several versions, or the file had lost its name: what is

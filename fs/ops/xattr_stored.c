@@ -2,14 +2,14 @@
  * among them.
  *
  * A change reads the record's list and replaces it whole (QFS_ATTR_XATTRS); while it is under way
- * the inode is blocked (inode.h I4), so that no other change of the list comes in between. Other
+ * the inode is blocked (fs/inode/inode.h I4), so that no other change of the list comes in between. Other
  * changes of the file keep its list.
  * Threading: any session thread.
  */
 #include "fs/ops/xattr_stored.h"
-#include "fs/kernel/coherence.h"
-#include "fs/kernel/former.h"
-#include "fs/ops/ops_control.h"
+#include "fs/inode/unlinked.h"
+#include "fs/multihost/validity.h"
+#include "fs/ops/control.h"
 #include "fs/util/acl.h"
 
 #include <string.h>

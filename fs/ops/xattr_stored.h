@@ -2,8 +2,8 @@
  * request. */
 #pragma once
 
-#include "fs/kernel/handle.h"
-#include "fs/kernel/notify.h"
+#include "fs/file/handle.h"
+#include "fs/fuse/notify.h"
 #include "storage/record/xattrs.h"
 
 G_BEGIN_DECLS

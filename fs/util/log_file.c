@@ -1,7 +1,7 @@
 /* log_file.c - see log_file.h. */
 #include "fs/util/log_file.h"
 
-#include "storage/files/dying.h"
+#include "storage/files/exiting_process.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,8 +6,8 @@ fs_sources += files(
   'failure.c',
   'log.c',
   'log_file.c',
-  'moment_name.c',
   'printable.c',
   'shell.c',
+  'snapshot_name.c',
   'timer.c',
 )

@@ -1,5 +1,5 @@
 /* timer.c - one thread that calls functions when their time came. Thread-safe: one lock, a leaf. */
-#include "fs/kernel/fs_private.h"
+#include "fs/fuse/fs_private.h"
 
 typedef struct {
   gint64 at_us;

@@ -1,7 +1,7 @@
 /* lock_file.h - one process at a time: a file that is locked by who uses what lies beside it, and
  * tells which process that is.
  *
- * A process that was killed while a disk hangs keeps its locks until that disk answers (dying.h).
+ * A process that was killed while a disk hangs keeps its locks until that disk answers (exiting_process.h).
  * Where the caller finds that this is no matter here, a new file takes the place of the locked one.
  *
  * Any thread. The file is never deleted but by who has it, or to give way.

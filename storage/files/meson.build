@@ -1,6 +1,6 @@
 storage_sources += files(
   'chunk_file.c',
-  'dying.c',
+  'exiting_process.c',
   'file_watch.c',
   'lock_file.c',
   'plain_file.c',

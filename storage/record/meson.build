@@ -1,6 +1,6 @@
 storage_sources += files(
   'checksum.c',
-  'past_key.c',
+  'history_key.c',
   'record.c',
   'spans.c',
   'xattrs.c',

@@ -24,7 +24,7 @@
  */
 #pragma once
 
-#include "storage/record/past_key.h"
+#include "storage/record/history_key.h"
 #include "storage/record/spans.h"
 
 G_BEGIN_DECLS

@@ -91,7 +91,7 @@
 /* Whoever has a file's number finds its name. */
 #define NUMBER_INDEX "CREATE INDEX record_number ON record (number) WHERE kind <> 0;\n"
 
-/* Every key's newest version, tombstones included, and past versions (record/past_key.h).
+/* Every key's newest version, tombstones included, and past versions (storage/record/history_key.h).
  * Catch-up reads in the order of operations. */
 #define RECORD_TABLE                                                                               \
   "CREATE TABLE record (\n" RECORD_COLUMNS "  data BLOB NOT NULL,              -- the value from " \

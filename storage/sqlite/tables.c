@@ -19,7 +19,7 @@
  * Threading: one thread at a time per object; objects share nothing.
  */
 #include "storage/broken.h"
-#include "storage/files/dying.h"
+#include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"

@@ -1,6 +1,6 @@
 /* fuzz_acl.c - lists of extended attributes and access control lists, as a replica or a user may
  * give them. */
-#include "fs/kernel/permits.h"
+#include "fs/inode/access.h"
 #include "fs/util/acl.h"
 #include "fuzz.h"
 #include "storage/record/xattrs.h"

@@ -1,7 +1,7 @@
 /* fuzz_conf.c - store.conf and the options of the last mount, which may come with a disk or a
  * backup. What was read is written and read again. */
 #include "cluster/replicas/runtime/store_conf.h"
-#include "fs/mount/options.h"
+#include "fs/daemon/options.h"
 #include "fuzz.h"
 #include "tests/unit/remove_tree.h"
 

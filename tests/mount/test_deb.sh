@@ -36,14 +36,14 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/lib/systemd/system/quorumfs@.service
 ./usr/sbin/mount.fuse.quorumfs
 ./usr/share/bash-completion/completions/quorumfs
-./usr/share/doc/quorumfs/NEWS
+./usr/share/doc/quorumfs/doc/NEWS
 ./usr/share/doc/quorumfs/backup.md
 ./usr/share/doc/quorumfs/changelog.gz
 ./usr/share/doc/quorumfs/copyright
 ./usr/share/doc/quorumfs/files.md
 ./usr/share/doc/quorumfs/many-machines.md
-./usr/share/doc/quorumfs/monitoring/alerts.yml
-./usr/share/doc/quorumfs/monitoring/grafana.json
+./usr/share/doc/quorumfs/dist/monitoring/alerts.yml
+./usr/share/doc/quorumfs/dist/monitoring/grafana.json
 ./usr/share/doc/quorumfs/operating.md
 ./usr/share/doc/quorumfs/scripts.md
 ./usr/share/doc/quorumfs/security.md

@@ -53,7 +53,7 @@ chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)
 play_section fs/doc/operating.md "Back up"
 is "$(getfacl -cp ~/kv/colour)" "$lists" "what comes back from the archive is open to those who were listed, and to nobody else"
-tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
+tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/doc/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
 is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "so it is with every command for tar and rsync"
 # scrub and gc wait only a few seconds for nodes that catch up, and for data that moves.
 has_moved() { jq -e '(.moving | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }

@@ -55,7 +55,7 @@ if needs_root "the helper of mount(8) takes a line of fstab"; then
   passes "umount(8) ends the daemon" within 60 has_ended "$pid"
 fi
 
-read -r -a command < <(sed -n 's/^ExecStart=[^ ]*//p' "$top/fs/quorumfs@.service" |
+read -r -a command < <(sed -n 's/^ExecStart=[^ ]*//p' "$top/fs/dist/quorumfs@.service" |
   sed "s|\${QUORUMFS_STORE}|$options|; s|\${QUORUMFS_OPTIONS}||; s|%f|$mnt|")
 "$QUORUMFS" "${command[@]}" 2>>"$work/log" &
 daemon=$!

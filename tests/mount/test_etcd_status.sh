@@ -39,7 +39,7 @@ top_shows_all() { # a member that is late counts as failed for a moment
 }
 within 60 top_shows_all
 is $? 0 "top shows members, hosts and the quota"
-mapfile -t names < <(sed '1,/name: quorumfs-etcd/d' "$top/fs/monitoring/alerts.yml" |
+mapfile -t names < <(sed '1,/name: quorumfs-etcd/d' "$top/fs/dist/monitoring/alerts.yml" |
   grep -oE 'quorumfs_\w+' | sort -u)
 for name in "${names[@]}"; do
   passes "the alerts find $name" grep -q "^${name}[ {]" "$a/.quorumfs/metrics"

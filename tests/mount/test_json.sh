@@ -177,7 +177,7 @@ END
 )" "[] []" "fs/doc/scripts.md has every member of status --json, and no other"
 undocumented=
 while read -r code; do
-  sed 's/\\-/-/g' "$top/fs/quorumfs.1" | grep -qxF ".B $code" || undocumented+=" $code"
-done < <(sed -n 's/^    \[CLI_CODE_[A-Z_]*\] = "\(.*\)",$/\1/p' "$top/fs/cli/cli_error.c")
+  sed 's/\\-/-/g' "$top/fs/doc/quorumfs.1" | grep -qxF ".B $code" || undocumented+=" $code"
+done < <(sed -n 's/^    \[CLI_CODE_[A-Z_]*\] = "\(.*\)",$/\1/p' "$top/fs/cli/error.c")
 is "$undocumented" "" "the man page has every code"
 finish

@@ -24,7 +24,7 @@ few "listed again, $files files cost a handful of requests ($requests)"
 is "$(cat "$work/second")" "$(cat "$work/first")" "and the list is the same"
 has "$(grep ' f1$' "$work/second")" "+ " "with the mark of an access list"
 
-# `>` voids the size that others were told, and not the mode: else the next open asks for that (fs/ops/ops_open.c).
+# `>` voids the size that others were told, and not the mode: else the next open asks for that (fs/ops/open.c).
 getattrs() { awk '/^quorumfs_fuse_requests_total.*"getattr"/ { print $2 }' "$mnt/.quorumfs/metrics"; }
 before=$(getattrs)
 echo 0 >"$mnt/rewritten" && echo 0 >"$mnt/rewritten"

@@ -87,7 +87,7 @@ for query in queries:
 print("".join(f"there is no {name}\n" for name in sorted(used - {name for name, _ in samples})), end="")
 print(len(queries) >= 20 and len(used) >= 15)
 PYTHON
-examples=$top/fs/monitoring
+examples=$top/fs/dist/monitoring
 is "$(python3 "$work/used.py" "$work/metrics" "$examples/alerts.yml" "$examples/grafana.json" 2>&1)" True \
   "alerts and dashboard use metrics that there are"
 sed 's/quorumfs_health /quorumfs_healths /; s/"put"/"puts"/' "$examples/alerts.yml" >"$work/wrong.yml"

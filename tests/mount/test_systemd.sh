@@ -6,7 +6,7 @@
 unit=$work/units/quorumfs@.service
 mkdir "$work/units"
 # systemd wants the program to be there.
-sed "s,/usr/bin/quorumfs,$(readlink -f "$QUORUMFS")," "$top/fs/quorumfs@.service" >"$unit"
+sed "s,/usr/bin/quorumfs,$(readlink -f "$QUORUMFS")," "$top/fs/dist/quorumfs@.service" >"$unit"
 if command -v systemd-analyze >/dev/null; then
   said=$(SYSTEMD_UNIT_PATH="$work/units:" systemd-analyze --man=no verify "$unit" 2>&1)
   is "$? $(grep -F quorumfs@ <<<"$said")" "0 " "systemd accepts the unit"
@@ -98,7 +98,7 @@ boot() { # ROOT: in these namespaces
       mount -t cgroup -o none,name=systemd none "$root/sys/fs/cgroup/systemd" || return
   fi
   cp "$QUORUMFS" "$root/run/quorumfs"
-  sed "s,/usr/bin/quorumfs,/run/quorumfs," "$top/fs/quorumfs@.service" >"$root/run/units/quorumfs@.service"
+  sed "s,/usr/bin/quorumfs,/run/quorumfs," "$top/fs/dist/quorumfs@.service" >"$root/run/units/quorumfs@.service"
   for directory in sysinit basic shutdown boot; do
     printf '[Unit]\nDefaultDependencies=no\n' >"$root/run/units/$directory.target"
   done

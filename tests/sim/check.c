@@ -457,7 +457,7 @@ static gboolean is_evicted(const Sim *sim, guint node) {
 
 /* Not before its time; and a copy of any node's files as they are now must show, when it is
  * restored, that it is older than the delete: by the settled operations that it knows of
- * (tombstone_gc.c). */
+ * (cluster/replicas/gc/tombstones.c). */
 static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
   gint64 age_ms = sim->greatest_wall_ms - tombstone->attr.ctime_ns / 1000000;
   SIM_CHECK(sim, sim->collect_forced || age_ms >= (gint64)sim->config.tombstone_grace_s * 1000,

@@ -1,5 +1,5 @@
 /* directed_catchup.c - a node returns while much is not settled; a listing while a node lags
- * (catchup.c, op_list.c). */
+ * (catchup.c, cluster/replicas/requests/list.c). */
 #include "hand.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* directed_chunks.c - chunks whose record is not there, or not yet, or that are nobody's
- * (chunked_values.c, chunk_gc.c). */
+ * (chunked_values.c, cluster/replicas/gc/chunks.c). */
 #include "hand.h"
 
 #include <string.h>

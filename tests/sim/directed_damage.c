@@ -1,4 +1,4 @@
-/* directed_damage.c - rows that rotted, and what meets them (repair.c, tombstone_gc.c). */
+/* directed_damage.c - rows that rotted, and what meets them (repair.c, cluster/replicas/gc/tombstones.c). */
 #include "hand.h"
 
 static gboolean is_forgotten(Hand *hand, gconstpointer key) {

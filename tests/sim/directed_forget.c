@@ -1,5 +1,5 @@
 /* directed_forget.c - rows that are removed, and late copies of what removes or brings them
- * (tombstone_gc.c, remove_strays.c, rpc.c). */
+ * (cluster/replicas/gc/tombstones.c, remove_strays.c, rpc.c). */
 #include "hand.h"
 
 static gboolean is_forgotten(Hand *hand, gconstpointer key) {

@@ -1,5 +1,5 @@
 /* directed_listing.c - directories that were very full: what it takes to see that they are empty
- * (op_list.c). */
+ * (cluster/replicas/requests/list.c). */
 #include "hand.h"
 
 /* Enough for a dozen pages, since these grow fourfold. */

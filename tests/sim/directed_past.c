@@ -1,4 +1,4 @@
-/* directed_past.c - moments (cluster/replicas/past): what they show, what they keep, and when they
+/* directed_past.c - moments (cluster/replicas/history): what they show, what they keep, and when they
  * end. */
 #include "hand.h"
 #include "tests/lib/kv_table.h"

@@ -1,5 +1,5 @@
 /* directed_rest.c - nodes that are lost while the daemon is not there: what was settled is
- * available whoever is missing, and what was not is never taken for older than it is (rest.c). */
+ * available whoever is missing, and what was not is never taken for older than it is (cluster/replicas/replication/idle.c). */
 #include "hand.h"
 
 #define N_KEYS 20

@@ -15,9 +15,9 @@ unit_tests = [
 further_sources = {
   'etcd_formats': files('../../cluster/etcd/coherence/lock_list.c', '../../cluster/etcd/protocol/codec.c',
     '../../cluster/etcd/protocol/schema.c', '../../cluster/etcd/values/chunk_map.c'),
-  'mount_users': files('../../fs/mount/mount_users.c'),
+  'mount_users': files('../../fs/daemon/mount_users.c'),
   'options': options_src,
-  'top_frame': files('../../fs/cli/top_frame.c'),
+  'top_frame': files('../../fs/cli/top/frame.c'),
 }
 # These tests draw random numbers or have checks that depend on the speed of the machine.
 also_in_soak = ['engine_links', 'etcd_formats']
@@ -38,7 +38,7 @@ endforeach
 
 # Checks of the source tree. Each test_NAME.py gets the source directory and these arguments.
 source_tests = {
-  'arrows': [meson.project_build_root()],
+  'layers': [meson.project_build_root()],
   'documents': [],
   'version': [meson.project_version(), quorumfs_exe],
 }

@@ -1,7 +1,7 @@
 /* Goal: the busiest keys are found among many, at a cost that does not grow with the number of
  * requests; and the times of operations are told to an eighth. */
-#include "fs/kernel/busiest.h"
-#include "fs/kernel/operations.h"
+#include "fs/control/metrics/hot_keys.h"
+#include "fs/control/metrics/latency.h"
 
 #include <string.h>
 

@@ -110,7 +110,7 @@ def read(page):
 
 
 def main():
-    guide = [f"{GUIDE}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDE)))]
+    guide = [f"{GUIDE}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDE))) if name.endswith(".md")]
     pages = ["README.md", "cluster/README.md", "storage/README.md", "tests/README.md", "tests/bench/README.md", *guide]
     texts = {page: read(page) for page in pages}
     everything = "\n".join(map(without_code, texts.values()))

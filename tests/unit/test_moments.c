@@ -1,6 +1,6 @@
 /* test_moments.c - the pure parts of the past: names of times, and keys of past versions. */
-#include "fs/util/moment_name.h"
-#include "storage/record/past_key.h"
+#include "fs/util/snapshot_name.h"
+#include "storage/record/history_key.h"
 #include "storage/record/record.h"
 
 #include <string.h>

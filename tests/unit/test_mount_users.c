@@ -1,6 +1,6 @@
 /* Goal: a mount that only another mount namespace has is found there, and another one that got its
  * device number is not taken for it. */
-#include "fs/mount/mount_users.h"
+#include "fs/daemon/mount_users.h"
 
 #include <sched.h>
 #include <signal.h>

@@ -1,5 +1,5 @@
 /* Goal: every mount option is understood, and every wrong one is refused with one line. */
-#include "fs/mount/options.h"
+#include "fs/daemon/options.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

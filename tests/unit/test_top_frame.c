@@ -1,6 +1,6 @@
 /* Goal: `quorumfs top` tells what happened between two readings of status.json, and what is under
  * way. */
-#include "fs/cli/top_frame.h"
+#include "fs/cli/top/frame.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Goal: `status` begins with a true judgement of the store and with the gentlest remedy that
  * helps. */
-#include "fs/control/control_verdict.h"
-#include "fs/control/disks.h"
+#include "fs/control/status/disks.h"
+#include "fs/control/status/verdict.h"
 
 #include <string.h>
 

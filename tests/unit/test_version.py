@@ -1,4 +1,4 @@
-"""test_version.py ROOT VERSION PROGRAM: the newest entry of fs/NEWS is VERSION, that of meson.build, and tells the schema that
+"""test_version.py ROOT VERSION PROGRAM: the newest entry of fs/doc/NEWS is VERSION, that of meson.build, and tells the schema that
 PROGRAM writes; so who changes the schema has to say it there. TAP.
 """
 import os
@@ -29,7 +29,7 @@ def numbers(version):
 
 
 def main():
-    entries = re.findall(r"^([0-9.]+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^\d|\Z)", read("fs/NEWS"), re.M | re.S)
+    entries = re.findall(r"^([0-9.]+) \(\d{4}-\d\d-\d\d\)\n(.*?)(?=^\d|\Z)", read("fs/doc/NEWS"), re.M | re.S)
     versions = [version for version, _ in entries]
     schemas = [int((re.findall(r"^- Store schema (?:\d+ to )?(\d+)\b", text, re.M) or [0])[0]) for _, text in entries]
     said = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
@@ -40,7 +40,7 @@ def main():
     check("versions rise", versions, sorted(set(versions), key=numbers, reverse=True))
     check("every entry tells its schema", 0 in schemas, False)
     check("schemas rise, too", schemas, sorted(schemas, reverse=True))
-    check("the man page is of this version", re.search(r'"quorumfs ([0-9.]+)"', read("fs/quorumfs.1")).group(1), VERSION)
+    check("the man page is of this version", re.search(r'"quorumfs ([0-9.]+)"', read("fs/doc/quorumfs.1")).group(1), VERSION)
     print(f"1..{points}")
     return 1 if failed else 0
 

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cluster/shared.h"
+#include "cluster/multihost.h"
 
 #include <gio/gio.h>
 

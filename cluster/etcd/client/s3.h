@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cluster/etcd/client/http.h"
-#include "cluster/shared.h"
+#include "cluster/multihost.h"
 
 typedef struct {
   char *url;     /* "https://host/bucket" */

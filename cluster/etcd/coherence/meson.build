@@ -1,8 +1,8 @@
 etcd_host_sources += files(
-  'announce.c',
+  'fairness.c',
   'lock_list.c',
   'locks.c',
+  'notify.c',
   'read_leases.c',
-  'turns.c',
   'visibility.c',
 )

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/coherence/announce.h"
+#include "cluster/etcd/coherence/notify.h"
 #include "cluster/etcd/log/commit.h"
 
 G_BEGIN_DECLS

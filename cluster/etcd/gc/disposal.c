@@ -1,7 +1,7 @@
 /* disposal.c - see disposal.h. A failed request ends the disposal: the next round begins anew. */
 #include "cluster/etcd/gc/disposal.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "cluster/etcd/values/pieces.h"
+#include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/pins.h"
 #include "storage/broken.h"
 

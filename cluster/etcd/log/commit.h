@@ -17,17 +17,18 @@ G_BEGIN_DECLS
 typedef struct {
   QfsObjectId commit; /* etcd_session_unique */
   guint64 clock;      /* the writer's last timestamp */
-  GBytes *note;       /* coherence/announce.h; never NULL */
+  GBytes *note;       /* cluster/etcd/coherence/notify.h; never NULL */
 } EtcdHead;
 
 /* The mirror's head; the caller unreferences its note. Zeros, if it is absent or damaged. */
 EtcdHead etcd_head_read(const EtcdMirror *mirror);
 
 typedef struct {
-  gint64 revision;      /* 0: it is not known to be done */
-  GArray *events;       /* its own, once the mirror has applied them; else NULL */
-  gboolean is_reported; /* the owner sets this while it is going to report the change (shared.h) */
-  gboolean conflicted;  /* a comparison failed */
+  gint64 revision; /* 0: it is not known to be done */
+  GArray *events;  /* its own, once the mirror has applied them; else NULL */
+  gboolean
+      is_reported; /* the owner sets this while it is going to report the change (cluster/multihost.h) */
+  gboolean conflicted; /* a comparison failed */
 
   /* private */
   GHashTable *commits;

@@ -15,7 +15,7 @@
 
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/hybrid_clock.h"
-#include "cluster/shared.h"
+#include "cluster/multihost.h"
 
 G_BEGIN_DECLS
 

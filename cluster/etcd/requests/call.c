@@ -51,7 +51,8 @@ void etcd_call_answer(EtcdCall *call, QfsStatus status) {
 
 static void time_out(EtcdCall *call) {
   EtcdCommit *commit = call->commit;
-  if (commit != NULL && commit->is_reported) { /* shared.h S1: the answer will not report it */
+  if (commit != NULL &&
+      commit->is_reported) { /* cluster/multihost.h S1: the answer will not report it */
     commit->is_reported = FALSE;
     if (commit->events != NULL)
       etcd_tell_listener(&call->host->audience, commit->events, NULL);

@@ -3,7 +3,7 @@
  * After a conflict it all begins again. A decision without writes counts only on a mirror that is
  * confirmed, since no commit checks it.
  */
-#include "cluster/etcd/coherence/turns.h"
+#include "cluster/etcd/coherence/fairness.h"
 #include "cluster/etcd/requests/transaction.h"
 #include "cluster/etcd/values/upload.h"
 

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "cluster/etcd/log/cache.h"
-#include "cluster/etcd/values/pieces.h"
+#include "cluster/etcd/values/blobs.h"
 #include "cluster/status.h"
 
 G_BEGIN_DECLS

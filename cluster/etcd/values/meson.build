@@ -1,7 +1,7 @@
 etcd_host_sources += files(
+  'blobs.c',
   'chunk_map.c',
   'download.c',
-  'pieces.c',
   'pins.c',
   'upload.c',
 )

@@ -1,4 +1,4 @@
 cluster_sources += files(
-  'chunk_gc.c',
-  'tombstone_gc.c',
+  'chunks.c',
+  'tombstones.c',
 )

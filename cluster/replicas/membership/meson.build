@@ -1,7 +1,7 @@
 cluster_sources += files(
   'evict.c',
+  'lag.c',
   'liveness.c',
-  'missed.c',
   'partial_starts.c',
   'pending_work.c',
   'rpc.c',

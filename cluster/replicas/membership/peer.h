@@ -53,7 +53,7 @@ typedef struct {
   gint64 greeted_us;       /* OPENING: greeted anew at; 0: its process was started */
   guint suspicions;        /* SUSPECT so many times in a row: asked less and less often */
   gint64 trusted_since_us; /* 0: it never was */
-  GHashTable *missed;      /* hashes of keys: missed.c; NULL: none */
+  GHashTable *missed;      /* hashes of keys: lag.c; NULL: none */
   gboolean is_slow; /* given up because of its disk, and not TRUSTED since; its process is there */
   QfsCatchup *catchup; /* JOINING */
   gboolean stopping;   /* node_stop asked for, not yet gone */

@@ -1,5 +1,5 @@
 /* view.h - epochs, the in-sync set and who holds what; what is settled: view.c, partial_starts.c,
- * pending_work.c, settle.c, rest.c. */
+ * pending_work.c, cluster/replicas/replication/sync.c, cluster/replicas/replication/idle.c. */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -72,7 +72,7 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view);
 /* all of before this life is */
 void qfs_partial_starts_settled(const QfsCoordinator *c, QfsView *view);
 
-/* ---- settling: settle.c ---- */
+/* ---- settling: cluster/replicas/replication/sync.c ---- */
 
 #define QFS_SETTLE_DELAY_US (300 * 1000)
 #define QFS_CLOSING_DELAY_US 2000
@@ -93,7 +93,7 @@ void qfs_ceiling_raise(QfsCoordinator *c);
  * without a majority. */
 guint64 qfs_next_number(QfsCoordinator *c);
 
-/* ---- what a start needs to know of that, whoever is missing: rest.c ---- */
+/* ---- what a start needs to know of that, whoever is missing: cluster/replicas/replication/idle.c ---- */
 
 /* all is settled, and the in-sync nodes know that */
 gboolean qfs_is_at_rest(const QfsCoordinator *c);

@@ -1,4 +1,4 @@
 cluster_sources += files(
+  'handlers.c',
   'node.c',
-  'node_serve.c',
 )

@@ -1,4 +1,4 @@
-/* node_private.h - what the files of a node share: node.c (life, batches), node_serve.c
+/* node_private.h - what the files of a node share: node.c (life, batches), handlers.c
  * (requests). */
 #pragma once
 
@@ -57,7 +57,7 @@ static inline gboolean qfs_is_bad_row(const GError *error) {
 }
 
 /* Serves one request within the attempt in progress, in a transaction if qfs_node_writes:
- * node_serve.c. FALSE: failed. */
+ * handlers.c. FALSE: failed. */
 gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                         GError **error);
 gboolean qfs_node_writes(const QfsMessage *request);

@@ -3,7 +3,7 @@
  *
  * Owns: per node a delay and a probability of loss; the groups of a partition and its one-way cuts;
  * what all that means for a message. Leaves to others: clocks, randomness and delivery
- * (env_thread.c), who may change it (fs/control/control_faults.c).
+ * (env_thread.c), who may change it (fs/control/faults.c).
  *
  * Meaning
  *  L1. The coordinator is with the first group, at that group's lowest node ("its place"; node 1

@@ -1,5 +1,5 @@
 /* rebalance.h - data on the move, and what may go: rebalance.c, resize.c, remove_strays.c, evict.c,
- * tombstone_gc.c. */
+ * cluster/replicas/gc/tombstones.c. */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -53,7 +53,7 @@ gboolean qfs_evictions_are_remembered(const QfsCoordinator *c); /* by the view *
 QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer);
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer);
 
-/* ---- tombstones: tombstone_gc.c ---- */
+/* ---- tombstones: cluster/replicas/gc/tombstones.c ---- */
 
 void qfs_tombstone_gc_consider(QfsCoordinator *c);
 void qfs_tombstone_gc_stop(QfsCoordinator *c);

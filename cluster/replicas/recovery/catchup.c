@@ -4,7 +4,7 @@
  * sequence number from the mark at which it left: (1) what it holds beyond the others is taken away
  * key by key: it was acknowledged to nobody, for recovery saw enough holders without it (or began
  * again with it, while keys were blocked), and what this coordinator sent is driven to completion
- * elsewhere (its chunk rows are nobody's then: chunk_gc.c); (2) chunks and records that the trusted
+ * elsewhere (its chunk rows are nobody's then: cluster/replicas/gc/chunks.c); (2) chunks and records that the trusted
  * nodes have and it should hold are copied; (3) it makes all that durable, and a view with it in
  * the in-sync set is proposed. A node that must be rebuilt is wiped first and starts from mark 0.
  * Cost: proportional to what it missed (or to what it holds, when rebuilt).

@@ -19,7 +19,7 @@
  *     When no member is left one must begin all the same. The view that says so says, too, that any
  *     write quorum may hide what nobody else has: without enough of them all keys are blocked; and
  *     what it calls settled is nothing newer than U1.
- * U3. A straggler may have what an earlier start did without (recovery_batches.c), which by its
+ * U3. A straggler may have what an earlier start did without (batches.c), which by its
  *     number looks like what was settled before that start. Up to the mark at which the straggler
  *     left it is that. Above, nobody needs its row: that start had found everything acknowledged
  *     and given it new numbers, or it was settled by then, at all K holders. At less than a write

@@ -1,8 +1,8 @@
 cluster_sources += files(
+  'batches.c',
   'catchup.c',
   'degraded_start.c',
   'progress.c',
   'recovery.c',
-  'recovery_batches.c',
-  'recovery_scan.c',
+  'scan.c',
 )

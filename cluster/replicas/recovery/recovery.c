@@ -14,7 +14,7 @@
  * A node that has a record has all its chunk rows that are not settled (replicated_write.c), or
  * they are on stable storage at a write quorum others (moved_chunks.c). So every row that a winning
  * record owns is found, and goes to all holders before the record does. Rows that no winner owns
- * are left where they are: no later version can take them for its own (chunk_gc.c removes them).
+ * are left where they are: no later version can take them for its own (cluster/replicas/gc/chunks.c removes them).
  */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"

@@ -1,5 +1,5 @@
 /* recovery.h - what the files of a start share: recovery.c (which view, who takes part, its end),
- * recovery_scan.c (what is found, and completing it), recovery_batches.c (intents, and what nodes
+ * scan.c (what is found, and completing it), batches.c (intents, and what nodes
  * that are no members have of them). */
 #pragma once
 
@@ -69,7 +69,7 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
 void qfs_recovery_mark(QfsCoordinator *c); /* all that was found is at all holders */
 void qfs_recovery_end(QfsCoordinator *c);
 
-/* ---- recovery_scan.c ---- */
+/* ---- scan.c ---- */
 
 void qfs_recovery_init_rows(QfsRecovery *r);
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
@@ -79,7 +79,7 @@ void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record);
 void qfs_recovery_everything_found(QfsCoordinator *c);
 void qfs_recovery_write_more(QfsCoordinator *c);
 
-/* ---- recovery_batches.c ---- */
+/* ---- batches.c ---- */
 
 void qfs_recovery_init_batches(QfsRecovery *r);
 /* A row of `node`, which is no member. */

@@ -6,7 +6,7 @@
  * rows of the range. Each key that differs is looked at again under its lock (repair.c). Of chunk
  * rows more is there than anybody needs, at some nodes longer than at others. So all nodes are
  * asked for the records of the objects in question: of the rows of an index that are in such a
- * record's spans the newest counts, and one that some holder lacks is given to it (repair_chunk.c).
+ * record's spans the newest counts, and one that some holder lacks is given to it (chunk.c).
  *
  * Traffic makes sums differ, but nothing is changed for that.
  */

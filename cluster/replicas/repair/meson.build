@@ -1,8 +1,8 @@
 cluster_sources += files(
+  'chunk.c',
   'compare_range.c',
+  'from_memory.c',
   'lost_directories.c',
   'repair.c',
-  'repair_chunk.c',
-  'repair_from_memory.c',
   'scrub.c',
 )

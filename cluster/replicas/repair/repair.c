@@ -22,7 +22,7 @@
  * answered or is given up. Then the newest copy counts that is at a node which is not read: one
  * that holds the key only since another holder left, or a holder that is catching up, perhaps the
  * very one that waits for the row. Without such a copy the record goes; for chunks see
- * repair_chunk.c. Too many bad rows at a node, and it is rebuilt as a whole, if the others have all
+ * chunk.c. Too many bad rows at a node, and it is rebuilt as a whole, if the others have all
  * that it has.
  */
 #include "cluster/replicas/coordinator_private.h"

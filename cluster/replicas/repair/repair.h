@@ -33,8 +33,8 @@ struct QfsRepair {
 /* More rows than this that can't be reached by the names they tell, and the node is rebuilt. */
 #define QFS_UNREACHABLE_ROWS_MAX 3
 void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
-void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair); /* repair_chunk.c */
-/* repair_from_memory.c: of a bad record, is the version in memory that belongs there? Then the
+void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair); /* chunk.c */
+/* from_memory.c: of a bad record, is the version in memory that belongs there? Then the
  * key's lock is not needed. */
 gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair);
 void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair);

@@ -5,7 +5,7 @@
  * rows that its spans have (storage/record/spans.h), the newest; so an overwritten chunk stays
  * readable for the old version until it is discarded, which happens only when the version that
  * replaced it is settled (else a power failure could bring the old record back without its chunks)
- * and nobody pins the object. Rows that no record has harm nobody: chunk_gc.c finds those that no
+ * and nobody pins the object. Rows that no record has harm nobody: cluster/replicas/gc/chunks.c finds those that no
  * garbage entry knows of.
  */
 #include "cluster/replicas/coordinator_private.h"

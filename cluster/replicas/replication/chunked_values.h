@@ -1,5 +1,5 @@
 /* chunked_values.h - chunks of values, and what becomes of those that no record has:
- * chunked_values.c, chunk_gc.c. */
+ * chunked_values.c, cluster/replicas/gc/chunks.c. */
 #pragma once
 
 #include "cluster/replicas/replication/replicated_write.h"
@@ -58,7 +58,7 @@ void qfs_object_stage(QfsCoordinator *c, QfsObjectId id);
 void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id);
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id);
 
-/* ---- orphans: chunk_gc.c ---- */
+/* ---- orphans: cluster/replicas/gc/chunks.c ---- */
 
 /* something happened that may leave chunk rows that no record has */
 void qfs_chunk_gc_want(QfsCoordinator *c);

@@ -4,7 +4,7 @@
  * An index without a row reads as zeros: a hole. But a row may also be missing where it should be,
  * lost or hidden by a damaged page. So, like the absence of a record, a hole is confirmed by a
  * second holder, if another one can answer. A row that only the second has is the right one, and
- * the first gets it (repair_chunk.c) if the version is still the newest of its key: its rows are
+ * the first gets it (cluster/replicas/repair/chunk.c) if the version is still the newest of its key: its rows are
  * not replaced before a later one is acknowledged. A row with patches is left to the scrub: the first
  * holder may lack the patches too, and with the row alone it would answer with old bytes.
  */

@@ -62,7 +62,7 @@ void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer); /* its outstandin
 QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write);
 QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash); /* of what changes the key alone */
 
-/* ---- what nodes that are away miss: missed.c ---- */
+/* ---- what nodes that are away miss: cluster/replicas/membership/lag.c ---- */
 
 void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write); /* it is complete */
 void qfs_missed_forget(QfsPeer *peer); /* it is in sync, or ends */

@@ -16,7 +16,7 @@ static void tell_watchers(const QfsTransaction *t) {
     config->changed(&t->txn.events[i], config->changed_data);
 }
 
-/* past_state.h H2 */
+/* cluster/replicas/replication/history_state.h H2 */
 static void keep_replaced(QfsTransaction *t) {
   QFS_ANNOUNCE(before_change, t->c);
   t->moment = qfs_past_newest(t->c);

@@ -1,7 +1,7 @@
 /* effects.c - see effects.h. Safe across threads; fields say what guards them. */
 #include "cluster/replicas/runtime/effects.h"
 
-#include "storage/files/dying.h"
+#include "storage/files/exiting_process.h"
 
 #include <pthread.h>
 

@@ -13,7 +13,7 @@
  *      serve.
  *  F2. What a thread has to do is taken over by the owner's watcher when it has been at a disk for
  *      QFS_HELD_UP_US, twice that at most.
- *  F3. The name of a thread that was at a disk for so long tells whose (dying.h).
+ *  F3. The name of a thread that was at a disk for so long tells whose (storage/files/exiting_process.h).
  *  F4. Each effect is run once, and of one thread in the order in which they were pushed.
  *
  * Threading: the functions of a QfsEffects belong to its thread, except where they say otherwise.

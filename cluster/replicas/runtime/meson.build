@@ -9,6 +9,6 @@ cluster_sources += files(
   'reader_pool.c',
   'store.c',
   'store_conf.c',
-  'store_keeper.c',
-  'store_lost.c',
+  'store_guard.c',
+  'store_recovery.c',
 )

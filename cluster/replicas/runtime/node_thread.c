@@ -2,10 +2,10 @@
  * thread that serves (T4): the node's own while it is awake, else at most one inline thread. */
 #include "cluster/replicas/runtime/node_thread.h"
 
-#include "cluster/replicas/runtime/ended.h"
 #include "cluster/replicas/runtime/read_thread.h"
 #include "cluster/replicas/runtime/store_conf.h"
-#include "storage/files/dying.h"
+#include "cluster/replicas/runtime/thread_exit.h"
+#include "storage/files/exiting_process.h"
 #include "storage/sqlite/quarantine.h"
 
 #include <glib/gstdio.h>

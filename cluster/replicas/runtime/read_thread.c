@@ -1,8 +1,8 @@
 /* read_thread.c - see read_thread.h. Safe across threads; fields say what guards them. */
 #include "cluster/replicas/runtime/read_thread.h"
 
-#include "cluster/replicas/runtime/ended.h"
-#include "storage/files/dying.h"
+#include "cluster/replicas/runtime/thread_exit.h"
+#include "storage/files/exiting_process.h"
 
 struct QfsReadThread {
   guint node;

@@ -2,9 +2,9 @@
  * it. */
 #include "cluster/replicas/runtime/store.h"
 
-#include "cluster/replicas/runtime/store_keeper.h"
-#include "cluster/replicas/runtime/store_lost.h"
-#include "storage/files/dying.h"
+#include "cluster/replicas/runtime/store_guard.h"
+#include "cluster/replicas/runtime/store_recovery.h"
+#include "storage/files/exiting_process.h"
 #include "storage/files/lock_file.h"
 #include "storage/files/plain_file.h"
 #include "storage/label.h"

@@ -14,7 +14,7 @@
  *  D5. A process that was killed, and waits for the disks of less than half of the nodes, holds
  *      these nodes and not the store.
  *  D6. While the store is in use, `lock` and `store.conf` are written again when they are gone,
- *      with or without the directory, as soon as that is there (store_keeper.h).
+ *      with or without the directory, as soon as that is there (store_guard.h).
  *  D7. A node's replica is where its label says, among the directories of all nodes: whoever
  *      exchanged them, or mounted the disks in another order, need not put that right.
  *

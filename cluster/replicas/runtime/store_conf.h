@@ -26,7 +26,7 @@
  * Replaced as a whole: written beside, synced, renamed, directory synced.
  *
  * `replica.conf` beside each replica is a copy, as of the last time that the replica was opened:
- * any node leads to the others when the store's directory is lost (store_lost.h).
+ * any node leads to the others when the store's directory is lost (store_recovery.h).
  * Threading: the functions are pure apart from the file. Errors: QFS_ENGINE_ERROR, one line.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* clients.c - programs on the hosts. Each has one request under way, and pauses between two.
  *
- * OPEN reads as fs/ does: from memory, by the promises of shared.h.
+ * OPEN reads as fs/ does: from memory, by the promises of cluster/multihost.h.
  */
 #include "world.h"
 

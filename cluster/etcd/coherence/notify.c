@@ -1,0 +1,114 @@
+/* notify.c - see notify.h.
+ *
+ * A note is: the QfsForeignKind; the number of directories; key and record of each;
+ * then, to its end, kind, key and former key of each event.
+ */
+#include "cluster/etcd/coherence/notify.h"
+#include "cluster/etcd/log/mirror.h"
+#include "cluster/etcd/protocol/codec.h"
+
+static QfsForeignKind kind_of(const QfsRequest *request) {
+  if (!qfs_is_replacing_write(request))
+    return QFS_FOREIGN_IN_PLACE;
+  return request->flags & QFS_WRITE_PUT ? QFS_FOREIGN_PUT : QFS_FOREIGN_REPLACED;
+}
+
+GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
+  GByteArray *out = g_byte_array_new();
+  etcd_write_number(out, kind_of(decision->request));
+  etcd_write_number(out, directories->len);
+  for (guint i = 0; i < directories->len; i++) {
+    const QfsRecord *directory = directories->pdata[i];
+    g_autoptr(GBytes) value = etcd_record_encode(directory);
+    etcd_write_text(out, directory->key);
+    etcd_write_bytes(out, value);
+  }
+  for (guint i = 0; i < decision->n_events; i++) {
+    const QfsChange *event = &decision->events[i];
+    etcd_write_number(out, event->kind);
+    etcd_write_text(out, event->record->key);
+    etcd_write_text(out, event->former_key != NULL ? event->former_key : "");
+  }
+  return etcd_seal(out);
+}
+
+/* ---- the listener ---- */
+
+/* FALSE: a record is damaged. */
+static gboolean read_write(const GArray *events, const EtcdRow *entry, QfsForeignWrite *write) {
+  const char *key = write->key = etcd_key_file(entry->key);
+  const EtcdRow *tail = etcd_event_of(events, etcd_file_key(ETCD_TAILS, key).text);
+  if (entry->before != NULL)
+    write->before = etcd_record_decode(key, entry->before, tail != NULL ? tail->before : NULL,
+                                       entry->revision - 1, &write->is_whole);
+  if (entry->value != NULL)
+    write->after = etcd_record_decode(key, entry->value, tail != NULL ? tail->value : NULL,
+                                      entry->revision, NULL);
+  return (entry->before == NULL || write->before != NULL) &&
+         (entry->value == NULL || write->after != NULL);
+}
+
+static void write_clear(gpointer data) {
+  const QfsForeignWrite *write = data;
+  qfs_record_unref((QfsRecord *)write->before);
+  qfs_record_unref((QfsRecord *)write->after);
+}
+
+void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GBytes *note) {
+  g_autoptr(GArray) writes = g_array_new(FALSE, FALSE, sizeof(QfsForeignWrite));
+  g_array_set_clear_func(writes, write_clear);
+  EtcdReader in = note != NULL ? etcd_reader(note) : (EtcdReader){0};
+  const QfsForeignKind kind = (QfsForeignKind)etcd_read_number(&in);
+  gboolean is_known = events != NULL;
+  for (guint i = 0; is_known && i < events->len; i++) {
+    const EtcdRow *event = &g_array_index(events, EtcdRow, i);
+    if (!g_str_has_prefix(event->key, ETCD_ENTRIES))
+      continue;
+    QfsForeignWrite write = {.kind = kind};
+    is_known = read_write(events, event, &write);
+    g_array_append_val(writes, write);
+  }
+  if (!is_known)
+    audience->listener(NULL, 0, audience->user_data);
+  else if (writes->len > 0)
+    audience->listener((const QfsForeignWrite *)writes->data, writes->len, audience->user_data);
+}
+
+/* ---- the watcher ---- */
+
+static GPtrArray *read_directories(EtcdReader *in) {
+  GPtrArray *directories = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  for (guint64 n = etcd_read_number(in); n > 0 && etcd_has_more(in); n--) {
+    g_autofree char *key = etcd_read_text(in);
+    g_autoptr(GBytes) value = etcd_read_bytes(in);
+    QfsRecord *directory = etcd_record_decode(key, value, NULL, 0, NULL);
+    if (directory != NULL)
+      g_ptr_array_add(directories, directory);
+  }
+  return directories;
+}
+
+static QfsRecord *written_at(const GArray *events, const char *key) {
+  const EtcdRow *event = etcd_event_of(events, etcd_file_key(ETCD_ENTRIES, key).text);
+  if (event == NULL || event->value == NULL)
+    event = etcd_event_of(events, etcd_file_key(ETCD_TOMBSTONES, key).text);
+  if (event == NULL || event->value == NULL)
+    return NULL;
+  return etcd_record_decode(key, event->value, NULL, event->revision, NULL);
+}
+
+void etcd_tell_watcher(const EtcdAudience *audience, const GArray *events, GBytes *note) {
+  EtcdReader in = etcd_reader(note);
+  etcd_read_number(&in); /* for the listener */
+  g_autoptr(GPtrArray) directories = read_directories(&in);
+  while (etcd_has_more(&in)) {
+    const QfsChangeKind kind = (QfsChangeKind)etcd_read_number(&in);
+    g_autofree char *key = etcd_read_text(&in), *former_key = etcd_read_text(&in);
+    g_autoptr(QfsRecord) record = written_at(events, key);
+    const gboolean has_former =
+        *former_key != '\0' || kind == QFS_CHANGE_RENAME || kind == QFS_CHANGE_LINK;
+    const QfsChange change = {kind, record, has_former ? former_key : NULL, directories};
+    if (record != NULL)
+      audience->watcher(&change, audience->user_data);
+  }
+}

@@ -1,0 +1,394 @@
+/* chunks.c - chunk rows that no record has: left by writes that were not finished, by values that
+ * were replaced just before the end of a life or while a node was away, by nodes that stood in.
+ *
+ * They harm nobody (storage/record/spans.h), but take space. A run marks and sweeps, under the
+ * conditions under which tombstones are collected (tombstones.c): every node is in sync (or
+ * evicted: it is wiped before it returns), nothing moves. Node by node it takes pages of the rows'
+ * names in the order of objects, asks all nodes for the records that name these objects, and
+ * discards the rows that none of them needs: rows of other writes, rows that a newer one of the
+ * same write or a later one replaces. (Rows at nodes that do not own them are removed before:
+ * remove_strays.c.)
+ *
+ * What protects a row: a write that names its object, under way or begun since the nodes were asked
+ * (a rename is nowhere for a moment); an object that is being staged; a pin, for rows that some
+ * record of the object had. So a row whose record is not there yet stays: from its chunks to that
+ * record some write of its object is always under way, but for while a view is; then the run ends,
+ * and what it sent before is refused for its epoch. And nothing goes before a round of settling has
+ * made durable what the nodes answered: a power failure must not bring an older record back without
+ * its chunks.
+ *
+ * A run that met nothing it had to pass over proves that all rows of writes of earlier epochs are
+ * some record's: nodes refuse what was sent in those. Then gaps between spans are closed
+ * (qfs_spans_merge), once a round of settling has made the discards durable, and a copy of a file
+ * from before it is known as one. So a record has few spans but for those of this epoch, unless no
+ * life of the store lasts as long as a run.
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/protocol/range_digest.h"
+#include "storage/broken.h"
+
+#define ROWS_LIMIT 256
+#define RETRY_US (60 * 1000 * 1000)
+#define SPANS_MANY 8
+
+struct QfsChunkGc {
+  guint64 id;
+  guint64 epoch;    /* of the view that it is for */
+  gboolean whole;   /* nothing was passed over */
+  QfsNodeSet nodes; /* still to be swept */
+  guint node;       /* being swept */
+  QfsChunk at;      /* rows up to here are done; none while its object is none */
+  guint limit;
+  gboolean more;
+  GPtrArray *rows;    /* of this page, whole groups of (object, index) */
+  GPtrArray *records; /* that name their objects */
+  GHashTable *busy;   /* QfsObjectId, set: alive, whatever the nodes say */
+  guint waiting;
+  /* of this page, while a round of settling is awaited that began after this one: */
+  GPtrArray *garbage;
+  guint64 after_round;
+  guint64 removed;
+};
+
+static void chunk_gc_step(QfsCoordinator *c);
+
+void qfs_chunk_gc_stop(QfsCoordinator *c) {
+  QfsChunkGc *r = c->chunk_gc.run;
+  if (r == NULL)
+    return;
+  c->chunk_gc.run = NULL;
+  g_clear_pointer(&r->rows, g_ptr_array_unref);
+  g_clear_pointer(&r->records, g_ptr_array_unref);
+  g_clear_pointer(&r->garbage, g_ptr_array_unref);
+  g_hash_table_unref(r->busy);
+  g_free(r);
+}
+
+/* ---- when ---- */
+
+void qfs_chunk_gc_want(QfsCoordinator *c) {
+  c->chunk_gc.wanted = TRUE;
+  c->chunk_gc.seq = 0;
+}
+
+static gboolean may_run(const QfsCoordinator *c) {
+  return qfs_tombstone_gc_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
+}
+
+gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c) {
+  return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_tombstone_gc_may_run(c));
+}
+
+/* ---- requests ---- */
+
+static QfsChunkGc *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->chunk_gc.run != NULL && c->chunk_gc.run->id == id ? c->chunk_gc.run : NULL;
+}
+
+static void interrupt(QfsCoordinator *c) {
+  qfs_chunk_gc_stop(c);
+  qfs_chunk_gc_want(c);
+}
+
+/* FALSE: the run has ended; a later one begins anew. */
+static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->chunk_gc.run->id;
+  gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  if (c->chunk_gc.run == NULL || c->chunk_gc.run->id != id)
+    return FALSE;
+  if (!ok)
+    interrupt(c);
+  return ok;
+}
+
+/* ---- which rows stay ---- */
+
+static void note_busy(QfsChunkGc *r, QfsObjectId id) {
+  if (!qfs_object_is_none(id) && !g_hash_table_contains(r->busy, &id))
+    g_hash_table_add(r->busy, g_memdup2(&id, sizeof id));
+}
+
+static void note_message(QfsChunkGc *r, const QfsMessage *message) {
+  for (guint i = 0; message->records != NULL && i < message->records->len; i++)
+    note_busy(r, ((const QfsRecord *)message->records->pdata[i])->object);
+  if (message->chunks != NULL && message->chunks->len > 0)
+    note_busy(r, ((const QfsChunk *)message->chunks->pdata[0])->object);
+}
+
+void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
+  if (c->chunk_gc.run != NULL)
+    note_message(c->chunk_gc.run, message);
+}
+
+static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
+  if (qfs_object_is_staged(c, id) && !BROKEN(reclaim_ignores_staged))
+    return TRUE;
+  if (!g_hash_table_contains(r->busy, &id) || BROKEN(reclaim_sees_no_flights))
+    return FALSE;
+  r->whole = FALSE;
+  return TRUE;
+}
+
+/* Marks the rows that `record` reads, of the `n` of one index. Behind the end, too: an empty row
+ * there may be all that hides an older one at a node that has not been swept, should the value
+ * grow. */
+static void mark_needed(const QfsRecord *record, QfsChunk *const *rows, guint n, gboolean *needed) {
+  gboolean is_covered = FALSE;
+  for (guint i = n; i-- > 0;)
+    needed[i] |= qfs_chunk_is_read_by(rows[i], record, &is_covered);
+}
+
+/* A loss of power may take a version and leave its past copy. Later versions then have a gap where
+ * the rows of that copy lie, and the gap must stay open while these do. */
+static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
+  gboolean past_owns = FALSE, living_lacks = FALSE;
+  for (guint k = 0; k < r->records->len; k++) {
+    const QfsRecord *record = r->records->pdata[k];
+    if (!qfs_object_equal(record->object, row->object))
+      continue;
+    const gboolean owns = qfs_record_owns(record, row->version);
+    past_owns |= qfs_key_is_past(record->key) && owns;
+    living_lacks |= !qfs_key_is_past(record->key) && !owns;
+  }
+  return past_owns && living_lacks;
+}
+
+/* Adds those rows of a group (one object, one index, in the order of their numbers) that can go. */
+static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
+                        GPtrArray *garbage) {
+  const QfsChunk *first = r->rows->pdata[from];
+  if (is_busy(c, r, first->object))
+    return;
+  QfsObject *object = qfs_object_find(c, first->object);
+  gboolean pinned = object != NULL && object->pins > 0;
+  guint n = to - from, named = 0; /* by living records, which own all that a reader may need */
+  g_autofree gboolean *owned = g_new0(gboolean, n), *needed = g_new0(gboolean, n);
+  for (guint k = 0; k < r->records->len; k++) {
+    const QfsRecord *record = r->records->pdata[k];
+    if (!qfs_object_equal(record->object, first->object))
+      continue;
+    named += !qfs_key_is_past(record->key) || BROKEN(past_record_unpins);
+    mark_needed(record, (QfsChunk **)r->rows->pdata + from, n, needed);
+    for (guint i = 0; i < n; i++)
+      owned[i] = owned[i] ||
+                 qfs_record_owns(record, ((const QfsChunk *)r->rows->pdata[from + i])->version);
+  }
+  for (guint i = 0; i < n; i++) {
+    const QfsChunk *row = r->rows->pdata[from + i];
+    gboolean may_be_read = needed[i] || (pinned && (named == 0 || owned[i]));
+    if (may_be_read && is_in_gap(r, row) && !BROKEN(gap_of_past_version_closed))
+      r->whole = FALSE;
+    if (may_be_read)
+      continue;
+    QfsChunk *name = g_memdup2(row, sizeof *row);
+    name->data = NULL;
+    g_ptr_array_add(garbage, name);
+  }
+}
+
+/* ---- the steps of a page ---- */
+
+static void page_done(QfsCoordinator *c, QfsChunkGc *r) {
+  r->at = *(const QfsChunk *)r->rows->pdata[r->rows->len - 1];
+  g_clear_pointer(&r->rows, g_ptr_array_unref);
+  g_clear_pointer(&r->records, g_ptr_array_unref);
+  g_hash_table_remove_all(r->busy);
+  chunk_gc_step(c);
+}
+
+static void discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsChunkGc *r = chunk_gc_of_ticket(c, data);
+  if (r != NULL && chunk_gc_accepts(c, peer, reply))
+    page_done(c, r);
+}
+
+static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
+  g_autoptr(GPtrArray) garbage = qfs_chunks_new();
+  for (guint from = 0, to; from < r->rows->len; from = to) {
+    for (to = from + 1;
+         to < r->rows->len && qfs_chunk_same_group(r->rows->pdata[from], r->rows->pdata[to]);)
+      to++;
+    sweep_group(c, r, from, to, garbage);
+  }
+  if (garbage->len == 0) {
+    page_done(c, r);
+    return;
+  }
+  r->garbage = g_steal_pointer(&garbage);
+  r->after_round = c->settle.id;
+  qfs_settle_now(c);
+}
+
+static void discard_page(QfsCoordinator *c, QfsChunkGc *r) {
+  r->removed += r->garbage->len;
+  c->chunks.discarded_seq = c->last_seq;
+  c->stat.chunks_reclaimed += r->garbage->len;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, r->node);
+  message->of_epoch = TRUE;
+  message->discard = QFS_DISCARD_VERSION;
+  message->chunks = g_steal_pointer(&r->garbage);
+  qfs_rpc_send(c, &c->peer[r->node], message, discarded, qfs_ticket_new(r->id));
+}
+
+static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsChunkGc *r = chunk_gc_of_ticket(c, data);
+  if (r == NULL || !chunk_gc_accepts(c, peer, reply))
+    return;
+  for (guint i = 0; reply->records != NULL && i < reply->records->len; i++)
+    g_ptr_array_add(r->records, qfs_record_ref(reply->records->pdata[i]));
+  if (--r->waiting == 0)
+    sweep_page(c, r);
+}
+
+static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
+  g_autoptr(GPtrArray) objects = qfs_chunks_new();
+  for (guint i = 0; i < r->rows->len; i++) {
+    const QfsChunk *row = r->rows->pdata[i];
+    if (i > 0 && qfs_object_equal(((const QfsChunk *)r->rows->pdata[i - 1])->object, row->object))
+      continue;
+    QfsChunk *name = g_new0(QfsChunk, 1);
+    name->object = row->object;
+    g_ptr_array_add(objects, name);
+  }
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    note_message(r, ((const QfsReplicatedWrite *)link->data)->message);
+  r->records = qfs_records_new();
+  const QfsNodeSet asked =
+      BROKEN(reclaim_asks_one_node) ? c->view.in_sync & -c->view.in_sync : c->view.in_sync;
+  r->waiting = qfs_set_size(asked);
+  for (guint i = 1; i <= c->n_peers; i++) {
+    if (!qfs_set_has(asked, i))
+      continue;
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, i);
+    message->chunks = g_ptr_array_ref(objects);
+    qfs_rpc_send(c, &c->peer[i], message, records_found, qfs_ticket_new(r->id));
+  }
+}
+
+static void listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsChunkGc *r = chunk_gc_of_ticket(c, data);
+  if (r == NULL || !chunk_gc_accepts(c, peer, reply))
+    return;
+  /* Which row of a group is read depends on the whole group: one that may go on is left for the
+   * next page. */
+  guint n = reply->chunks != NULL ? qfs_chunks_whole_groups(reply->chunks, reply->more) : 0;
+  r->more = reply->more;
+  if (n == 0) {
+    r->limit *= 2; /* more rows of one index than a page takes */
+    chunk_gc_step(c);
+    return;
+  }
+  r->limit = ROWS_LIMIT;
+  r->more = TRUE; /* the next page tells */
+  r->rows = qfs_chunks_new();
+  for (guint i = 0; i < n; i++)
+    g_ptr_array_add(r->rows, g_memdup2(reply->chunks->pdata[i], sizeof(QfsChunk)));
+  ask_for_records(c, r);
+}
+
+/* ---- a run ---- */
+
+static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
+  if (r->removed > 0)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " chunks that no value has were reclaimed",
+            r->removed);
+  c->chunk_gc.last_removed = r->removed;
+  if (!c->chunk_gc.wanted) /* not asked for again meanwhile */
+    c->chunk_gc.forced = FALSE;
+  if (r->whole) {
+    c->chunk_gc.proving = TRUE;
+    c->chunk_gc.proof = QFS_SEQ(r->epoch, 0);
+    c->chunk_gc.proof_seq = qfs_settle_position(c);
+  } else {
+    qfs_chunk_gc_want(c);
+    c->chunk_gc.at_us = c->env->now_us(c->env) + RETRY_US;
+    qfs_wake_at(c, c->chunk_gc.at_us);
+  }
+  qfs_chunk_gc_stop(c);
+}
+
+static void chunk_gc_step(QfsCoordinator *c) {
+  QfsChunkGc *r = c->chunk_gc.run;
+  if (r->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
+    interrupt(c);
+    return;
+  }
+  if (!r->more) {
+    if (r->nodes == 0) {
+      chunk_gc_end(c, r);
+      return;
+    }
+    r->node = (guint)__builtin_ctzll(r->nodes) + 1;
+    r->nodes &= r->nodes - 1;
+    r->at = (QfsChunk){.seq = 0};
+    r->limit = ROWS_LIMIT;
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_LIST_CHUNKS, r->node);
+  message->limit = r->limit;
+  if (!qfs_object_is_none(r->at.object)) {
+    message->chunks = qfs_chunks_new();
+    g_ptr_array_add(message->chunks, g_memdup2(&r->at, sizeof r->at));
+  }
+  qfs_rpc_send(c, &c->peer[r->node], message, listed, qfs_ticket_new(r->id));
+}
+
+static void chunk_gc_start(QfsCoordinator *c) {
+  static guint64 ids; /* only compared for equality */
+  c->chunk_gc.wanted = FALSE;
+  QfsChunkGc *r = g_new0(QfsChunkGc, 1);
+  r->id = ++ids;
+  r->epoch = c->view.epoch;
+  r->whole = TRUE;
+  r->nodes = c->view.in_sync;
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    if (((const QfsReplicatedWrite *)link->data)->message->chunks != NULL)
+      /* it may bring rows of a write that was given up to nodes that were swept */
+      r->whole = FALSE;
+  r->busy = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
+  c->chunk_gc.run = r;
+  chunk_gc_step(c);
+}
+
+/* Each life adds a span to a value that is overwritten in it: with none that looks, a record would
+ * grow for ever. */
+void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
+  if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted ||
+      c->chunk_gc.proving)
+    return;
+  g_autoptr(GBytes) fewer = qfs_spans_merge(spans, QFS_SEQ(c->view.epoch, 0));
+  if (qfs_spans_count(fewer) < qfs_spans_count(spans)) /* else they are all of this epoch */
+    qfs_chunk_gc_want(c);
+}
+
+void qfs_chunk_gc_unprove(QfsCoordinator *c) {
+  c->chunk_gc.proven = 0;
+  c->chunk_gc.proving = FALSE;
+  if (c->chunk_gc.run != NULL)
+    c->chunk_gc.run->whole = FALSE;
+}
+
+void qfs_chunk_gc_consider(QfsCoordinator *c) {
+  gint64 now_us = c->env->now_us(c->env);
+  if (c->chunk_gc.run != NULL &&
+      (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+    interrupt(c);
+  if (c->chunk_gc.proving && c->settle.told >= c->chunk_gc.proof_seq) {
+    c->chunk_gc.proving = FALSE;
+    c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
+    c->chunk_gc.runs++;
+  }
+  if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL &&
+      c->settle.done > c->chunk_gc.run->after_round)
+    discard_page(c, c->chunk_gc.run);
+  if (c->chunk_gc.run != NULL || !c->chunk_gc.wanted || !may_run(c))
+    return;
+  if (c->chunk_gc.seq == 0)
+    c->chunk_gc.seq = qfs_settle_position(c);
+  if (c->settle.told < c->chunk_gc.seq)
+    return;
+  if (now_us < c->chunk_gc.at_us || BROKEN(reclaimed_by_nobody))
+    qfs_wake_at(c, c->chunk_gc.at_us);
+  else
+    chunk_gc_start(c);
+}

@@ -1,0 +1,305 @@
+/* tombstones.c - collecting tombstones: a deleted key is forgotten when nothing older of it can
+ * be anywhere.
+ *
+ * A run takes place only while every node is in sync and nothing moves (qfs_tombstone_gc_reason):
+ * whoever is away may hold an older version, and would bring it back. Not so who was evicted: it is
+ * wiped before it returns. It looks at tombstones that all holders have on stable storage and all
+ * nodes know to be so (c->settle.told): a file that was copied before the delete then shows a
+ * smaller mark and is rebuilt, never merged. Per batch, at every node: (1) what earlier operations
+ * wrote of these keys goes, durably: leftovers of a time as stand-in; (2) the tombstones go. If (2)
+ * does not reach every node nothing is lost: a tombstone that stayed gives way to whatever comes
+ * later (node.c), and the next run finds it. Any change of the view ends the run; nodes refuse its
+ * requests from then on (they are of an older epoch).
+ *
+ * A late copy of a request that wrote an older version would bring the key back, too. So only
+ * tombstones are collected that were settled before the run's epoch was proposed: nobody had still
+ * to answer what is older, so it was not repeated in this epoch, and nodes refuse what was sent
+ * before it. A run that meets younger ones asks for a new epoch and begins again.
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+#define RECORDS_LIMIT 256
+
+struct QfsTombstoneGc {
+  guint64 id;
+  guint64 epoch; /* of the view that it is for */
+  guint64 up_to; /* operations to look at */
+  gint64 deleted_before_ns;
+  gboolean forced;
+  gboolean met_younger; /* tombstones that wait for a new epoch */
+  QfsNodeSet sources;   /* still to be scanned */
+  guint source;         /* 0: the next one is to be taken */
+  guint64 at_seq;
+  char *at_key;
+  gboolean more;
+  GPtrArray *batch; /* tombstones being removed */
+  guint64 last_seq; /* no later operation may have touched them */
+  guint waiting;    /* answers */
+};
+
+static void tombstone_gc_step(QfsCoordinator *c);
+
+void qfs_tombstone_gc_stop(QfsCoordinator *c) {
+  QfsTombstoneGc *p = c->tombstone_gc.run;
+  if (p == NULL)
+    return;
+  c->tombstone_gc.run = NULL;
+  g_free(p->at_key);
+  g_clear_pointer(&p->batch, g_ptr_array_unref);
+  g_free(p);
+}
+
+/* ---- when ---- */
+
+static gboolean intents_are_left(const QfsCoordinator *c) {
+  return c->intents_leaving > 0 || qfs_garbage_has_intent(c, QFS_ANY_INTENT);
+}
+
+typedef enum {
+  WAIT_NOTHING,
+  WAIT_START,
+  WAIT_NODE,
+  WAIT_QUORUM,
+  WAIT_MOVE,
+  WAIT_RENAMES,
+  WAIT_REPAIRS
+} Wait;
+
+static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
+  return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) &
+         ~qfs_evicted_away(c);
+}
+
+static Wait waits_for(const QfsCoordinator *c) {
+  if (!c->serving || c->recovery != NULL)
+    return WAIT_START;
+  if (not_in_sync(c) != 0 && !BROKEN(purge_with_nodes_away))
+    return WAIT_NODE;
+  if (!c->view_stable || !c->quorum || c->blocked)
+    return WAIT_QUORUM;
+  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
+      qfs_strays_are_due(c) || c->view.former_nodes != 0 ||
+      (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_leavers_went)))
+    return WAIT_MOVE; /* nodes above N have rows until they are removed */
+  /* A run meets the bad row, and ends; and while one is under way nothing is repaired. */
+  if (qfs_repairs_records(c) && !BROKEN(purge_despite_bad_rows))
+    return WAIT_REPAIRS;
+  return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
+}
+
+char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
+  switch (waits_for(c)) {
+  case WAIT_NOTHING:
+    return NULL;
+  case WAIT_START:
+    return g_strdup("the end of the start");
+  case WAIT_NODE:
+    return g_strdup_printf("node %u, which is not in sync",
+                           (guint)__builtin_ctzll(not_in_sync(c)) + 1);
+  case WAIT_QUORUM:
+    return g_strdup("a quorum");
+  case WAIT_MOVE:
+    return g_strdup("data on the move");
+  case WAIT_RENAMES:
+    return g_strdup("the end of renames");
+  case WAIT_REPAIRS:
+    return g_strdup("bad rows to be mended");
+  }
+  g_assert_not_reached();
+}
+
+gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c) {
+  return !c->closing && waits_for(c) == WAIT_NOTHING;
+}
+
+static gboolean anything_to_do(const QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(c->view.in_sync, i) && c->peer[i].stats.tombstones > 0)
+      return TRUE;
+  return FALSE;
+}
+
+/* ---- requests ---- */
+
+static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
+}
+
+/* FALSE: the run has ended; a later one begins anew. */
+static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->tombstone_gc.run->id;
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+    return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
+  qfs_tombstone_gc_stop(c);
+  return FALSE;
+}
+
+static void to_all(QfsCoordinator *c, QfsTombstoneGc *p, QfsMessage *message, QfsRpcDone done) {
+  p->waiting = qfs_set_size(c->view.in_sync);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(c->view.in_sync, i))
+      qfs_rpc_send(c, &c->peer[i], qfs_message_copy(message, i), done, qfs_ticket_new(p->id));
+  qfs_message_free(message);
+}
+
+static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
+    return;
+  c->tombstone_gc.removed += p->batch->len;
+  c->stat.tombstones_collected += p->batch->len;
+  g_clear_pointer(&p->batch, g_ptr_array_unref);
+  tombstone_gc_step(c);
+}
+
+static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
+    return;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
+  message->of_epoch = TRUE;
+  message->records = g_ptr_array_ref(p->batch);
+  message->after_seq = p->last_seq;
+  message->force = TRUE;
+  to_all(c, p, message, removed);
+}
+
+static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply))
+    return;
+  guint n = reply->records != NULL ? reply->records->len : 0;
+  p->batch = qfs_records_new();
+  p->more = reply->more && n > 0;
+  for (guint i = 0; i < n; i++) {
+    QfsRecord *tombstone = reply->records->pdata[i];
+    /* Later ones were made later, but for jumps of the clock: those wait with the others. */
+    if (tombstone->seq > p->up_to ||
+        (tombstone->attr.ctime_ns > p->deleted_before_ns && !BROKEN(purge_in_grace))) {
+      p->more = FALSE;
+      break;
+    }
+    p->at_seq = tombstone->seq;
+    g_free(p->at_key);
+    p->at_key = g_strdup(tombstone->key);
+    if (BROKEN(purge_before_settled) || BROKEN(purge_in_same_epoch) ? FALSE
+        : BROKEN(purge_after_repeats) ? QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch
+                                      : tombstone->seq > c->settle.at_proposal) {
+      p->met_younger = TRUE;
+      continue;
+    }
+    /* At a holder it is the key's newest version; elsewhere it may be a leftover. A key in use may
+     * be about to change. */
+    if (qfs_set_has(qfs_holders(c, qfs_key_hash(tombstone->key)), peer->index) &&
+        qfs_key_find(c, tombstone->key) == NULL)
+      g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
+  }
+  if (!p->more)
+    p->source = 0;
+  if (p->batch->len == 0) {
+    g_clear_pointer(&p->batch, g_ptr_array_unref);
+    tombstone_gc_step(c);
+    return;
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
+  message->of_epoch = TRUE;
+  message->records = g_ptr_array_ref(p->batch);
+  message->after_seq = p->last_seq = c->last_seq;
+  message->durable = TRUE;
+  to_all(c, p, message, older_removed);
+}
+
+static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
+  if (p->met_younger) {
+    c->tombstone_gc.again = TRUE;
+    c->tombstone_gc.wants_epoch = TRUE;
+    c->view_dirty = TRUE;
+    qfs_tombstone_gc_stop(c);
+    return;
+  }
+  if (c->tombstone_gc.removed > 0)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "%" G_GUINT64_FORMAT " tombstones collected",
+            c->tombstone_gc.removed);
+  c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
+  c->tombstone_gc.last_removed = c->tombstone_gc.removed;
+  c->tombstone_gc.removed = 0;
+  if (p->forced)
+    c->tombstone_gc.forced = FALSE;
+  qfs_tombstone_gc_stop(c);
+}
+
+static void tombstone_gc_step(QfsCoordinator *c) {
+  QfsTombstoneGc *p = c->tombstone_gc.run;
+  if (p->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
+    qfs_tombstone_gc_stop(c);
+    return;
+  }
+  if (p->source == 0) {
+    if (p->sources == 0) {
+      tombstone_gc_end(c, p);
+      return;
+    }
+    p->source = (guint)__builtin_ctzll(p->sources) + 1;
+    p->sources &= p->sources - 1;
+    p->at_seq = 0;
+    g_clear_pointer(&p->at_key, g_free);
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_TOMBSTONES, p->source);
+  message->after_seq = p->at_seq;
+  message->key = g_strdup(p->at_key);
+  message->limit = qfs_space_rows(c, RECORDS_LIMIT);
+  qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
+}
+
+static void tombstone_gc_start(QfsCoordinator *c) {
+  static guint64 ids; /* only compared for equality */
+  c->tombstone_gc.again = FALSE;
+  QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
+  p->id = ++ids;
+  p->epoch = c->view.epoch;
+  p->up_to = BROKEN(purge_before_settled) ? c->last_seq : c->settle.told;
+  p->forced = c->tombstone_gc.forced;
+  gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
+  p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
+  p->sources = c->view.in_sync;
+  c->tombstone_gc.run = p;
+  tombstone_gc_step(c);
+}
+
+void qfs_tombstone_gc_consider(QfsCoordinator *c) {
+  gint64 now_us = c->env->now_us(c->env);
+  if (c->tombstone_gc.run != NULL &&
+      (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+    qfs_tombstone_gc_stop(c);
+  if (c->closing ||
+      (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
+    c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE; /* later, by schedule */
+  if (c->tombstone_gc.run != NULL || c->closing)
+    return;
+  gboolean due = c->tombstone_gc.at_us != 0 && now_us >= c->tombstone_gc.at_us;
+  if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
+    return; /* it is on its way */
+  if (due || c->tombstone_gc.at_us == 0) {
+    c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
+    qfs_wake_at(c, c->tombstone_gc.at_us);
+  }
+  if (c->tombstone_gc.forced) /* what was deleted before the command has to be settled first */
+    due = c->settle.told >= c->tombstone_gc.forced_seq;
+  due = due || c->tombstone_gc.again;
+  if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
+    tombstone_gc_start(c);
+}
+
+void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
+  c->tombstone_gc.forced = TRUE;
+  c->tombstone_gc.forced_seq = c->last_seq;
+  qfs_chunk_gc_want(c);
+  c->chunk_gc.at_us = 0;
+  c->chunk_gc.forced = TRUE;
+  qfs_tombstone_gc_stop(c); /* a run by schedule leaves what is young */
+  qfs_settle_dirty(c);
+  request->status = QFS_OK;
+  c->env->complete(c->env, request);
+}

@@ -1,0 +1,283 @@
+/* read.c - GET and LIST at a moment.
+ *
+ * The living version counts if it was born at or before the moment. Else the first past version
+ * counts whose UNTIL is not before the moment, if that one was born by then. The living version is
+ * read first: it is replaced only after its past version is there (cluster/replicas/replication/history_state.h H2).
+ *
+ * An answer counts only if the moment is still kept at its end, for its versions go after it.
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+#define PAST_PAGE 1024
+
+static gboolean was_born(const QfsRecord *record, guint64 moment) {
+  return record != NULL && (record->birth <= moment || BROKEN(past_shows_later_version));
+}
+
+/* A past version under its living key. `seq` tells its UNTIL, so that it can be found again. */
+static QfsRecord *as_it_was(const QfsRecord *past) {
+  QfsRecord *record = qfs_record_copy(past);
+  g_free(record->key);
+  record->key = qfs_past_key_living(past->key, &record->seq);
+  return record;
+}
+
+/* Lists past versions of the directory of `key`, from behind those of `key` up to `until`. */
+static void list_past(QfsCoordinator *c, QfsOp *op, const char *key, guint64 until, guint limit,
+                      QfsListDone done, gpointer data) {
+  g_autofree char *dir = qfs_past_key(key, until);
+  char *slash = strrchr(dir, '/');
+  *slash = '\0';
+  qfs_list_names(c, op, dir, slash + 1, limit, done, data);
+}
+
+/* `status`, unless nobody waits or the moment can't be read. */
+static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
+  if (op->request == NULL || !c->past.is_loaded)
+    return QFS_NO_QUORUM;
+  return qfs_past_use(c, op->request->moment) ? status : QFS_STALE;
+}
+
+/* ---- GET ---- */
+
+/* The search for the version of one key. */
+typedef struct {
+  QfsOp *op; /* borrowed: `data` keeps it */
+  char *key;
+  QfsFetchDone done;
+  gpointer data;
+} Search;
+
+static void search_end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *version) {
+  search->done(c, status, version, search->data);
+  g_free(search->key);
+  g_free(search);
+}
+
+/* FALSE: the search has ended. */
+static gboolean search_goes_on(QfsCoordinator *c, Search *search, QfsStatus status) {
+  status = unless_ended(c, search->op, status);
+  if (status != QFS_OK)
+    search_end(c, search, status, NULL);
+  return status == QFS_OK;
+}
+
+static void found_past(QfsCoordinator *c, Search *search, const QfsRecord *past) {
+  g_autoptr(QfsRecord) version = as_it_was(past);
+  search_end(c, search, QFS_OK, version);
+}
+
+static void found_none(QfsCoordinator *c, Search *search) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(search->key, &dir_len, &name);
+  g_autofree char *dir = g_strndup(search->key, dir_len);
+  const gboolean may_lack =
+      search->key[0] != '\0' && qfs_past_may_lack(c, search->op->request->moment, dir);
+  search_end(c, search, may_lack ? QFS_IO : QFS_OK, NULL);
+}
+
+static void past_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer search) {
+  if (!search_goes_on(c, search, status))
+    return;
+  if (qfs_record_exists(record))
+    found_past(c, search, record);
+  else
+    found_none(c, search);
+}
+
+static void past_found(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
+                       gpointer data) {
+  Search *search = data;
+  if (!search_goes_on(c, search, status))
+    return;
+  const QfsRecord *first = records->len > 0 ? records->pdata[0] : NULL;
+  g_autofree char *key = first != NULL ? qfs_past_key_living(first->key, NULL) : NULL;
+  if (g_strcmp0(key, search->key) == 0 && was_born(first, search->op->request->moment))
+    qfs_fetch(c, first->key, past_fetched, search);
+  else
+    found_none(c, search);
+}
+
+static void living_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  Search *search = data;
+  if (!search_goes_on(c, search, status))
+    return;
+  const guint64 moment = search->op->request->moment;
+  if (qfs_record_exists(record) && was_born(record, moment))
+    search_end(c, search, QFS_OK, record);
+  else
+    list_past(c, search->op, search->key, moment - 1, 1, past_found, search);
+}
+
+static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  Search *search = data;
+  if (!search_goes_on(c, search, status))
+    return;
+  if (qfs_record_exists(record) && was_born(record, search->op->request->moment))
+    found_past(c, search, record);
+  else
+    qfs_fetch(c, search->key, living_fetched, search);
+}
+
+/* A past version that was shown before needs no listing. Any one of the key will do that spans the
+ * moment (H3). */
+static void fetch_then(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
+                       gpointer data) {
+  Search *search = g_new(Search, 1);
+  *search = (Search){op, g_strdup(key), done, data};
+  if (!search_goes_on(c, search, QFS_OK))
+    return;
+  const QfsRecord *shown = op->request->record;
+  if (shown != NULL && shown->seq >= op->request->moment && strcmp(shown->key, key) == 0) {
+    g_autofree char *past_key = qfs_past_key(key, shown->seq);
+    qfs_fetch(c, past_key, shown_fetched, search);
+  } else {
+    qfs_fetch(c, key, living_fetched, search);
+  }
+}
+
+void qfs_op_get_past(QfsCoordinator *c, QfsRequest *request) {
+  qfs_op_get_then(c, request, fetch_then);
+}
+
+/* ---- LIST ---- */
+
+typedef struct {
+  char *after;    /* names up to this one are done; NULL: none */
+  char *cut;      /* names behind this one are not known; NULL: all are */
+  GTree *entries; /* name -> QfsRecord */
+  guint limit;
+} List;
+
+static void list_living(QfsCoordinator *c, QfsOp *op);
+
+/* FALSE: the op is answered. */
+static gboolean goes_on(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
+  status = unless_ended(c, op, status);
+  if (status != QFS_OK && op->request != NULL)
+    qfs_op_finish(c, op, status);
+  return status == QFS_OK;
+}
+
+static void add(List *list, QfsRecord *record) {
+  g_tree_replace(list->entries, (gpointer)qfs_key_name(record->key), record);
+}
+
+static gboolean is_behind_cut(const List *list, const char *name) {
+  return list->cut != NULL && strcmp(name, list->cut) > 0;
+}
+
+/* Of a directory that may lack names, those that are left come first, and then the error. */
+static void end_page(QfsCoordinator *c, QfsOp *op) {
+  List *list = op->extra;
+  QfsRequest *request = op->request;
+  g_autoptr(GPtrArray) entries = qfs_records_new();
+  GTreeNode *at = g_tree_node_first(list->entries);
+  for (; at != NULL && entries->len < list->limit && !is_behind_cut(list, g_tree_node_key(at));
+       at = g_tree_node_next(at))
+    g_ptr_array_add(entries, qfs_record_ref(g_tree_node_value(at)));
+  if (entries->len == 0 && list->cut != NULL) { /* all of these were born later */
+    g_free(list->after);
+    list->after = g_steal_pointer(&list->cut);
+    list_living(c, op);
+    return;
+  }
+  const gboolean may_lack = qfs_past_may_lack(c, request->moment, request->key);
+  request->more = at != NULL || list->cut != NULL || may_lack;
+  request->entries = g_steal_pointer(&entries);
+  qfs_op_finish(c, op, may_lack && request->entries->len == 0 ? QFS_IO : QFS_OK);
+}
+
+/* TRUE: the page is complete. */
+static gboolean add_past(List *list, const GPtrArray *records, guint64 moment, guint *n_added) {
+  for (guint i = 0; i < records->len; i++) {
+    const QfsRecord *past = records->pdata[i];
+    guint64 until;
+    g_autofree char *key = qfs_past_key_living(past->key, &until);
+    if (key == NULL || until < moment || !was_born(past, moment))
+      continue;
+    if (is_behind_cut(list, qfs_key_name(key)))
+      return TRUE;
+    if (g_tree_lookup(list->entries, qfs_key_name(key)) != NULL)
+      continue;
+    add(list, as_it_was(past));
+    if (++*n_added == list->limit) {
+      g_free(list->cut);
+      list->cut = g_strdup(qfs_key_name(key));
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
+static void past_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
+                        gpointer data) {
+  QfsOp *op = data;
+  List *list = op->extra;
+  if (goes_on(c, op, status)) {
+    guint64 until;
+    const QfsRecord *last = more ? records->pdata[records->len - 1] : NULL;
+    g_autofree char *key = last != NULL ? qfs_past_key_living(last->key, &until) : NULL;
+    qfs_op_goes_on(c, op);
+    if (add_past(list, records, op->request->moment, &op->tries) || key == NULL ||
+        is_behind_cut(list, qfs_key_name(key)))
+      end_page(c, op);
+    else
+      list_past(c, op, key, until, PAST_PAGE, past_listed, qfs_op_ref(op));
+  }
+  qfs_op_unref(c, op);
+}
+
+static void living_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
+                          gpointer data) {
+  QfsOp *op = data;
+  List *list = op->extra;
+  if (goes_on(c, op, status)) {
+    for (guint i = 0; i < records->len; i++)
+      if (was_born(records->pdata[i], op->request->moment))
+        add(list, qfs_record_ref(records->pdata[i]));
+    if (more)
+      list->cut =
+          g_strdup(qfs_key_name(((const QfsRecord *)records->pdata[records->len - 1])->key));
+    /* The root's own versions have the empty name, and so are passed over. */
+    g_autofree char *key = qfs_key_join(op->request->key, list->after != NULL ? list->after : "");
+    op->tries = 0;
+    list_past(c, op, key, G_MAXUINT64, PAST_PAGE, past_listed, qfs_op_ref(op));
+  }
+  qfs_op_unref(c, op);
+}
+
+static void list_living(QfsCoordinator *c, QfsOp *op) {
+  const List *list = op->extra;
+  qfs_list_names(c, op, op->request->key, list->after, list->limit, living_listed, qfs_op_ref(op));
+}
+
+static void list_free(gpointer data) {
+  List *list = data;
+  g_tree_unref(list->entries);
+  g_free(list->after);
+  g_free(list->cut);
+  g_free(list);
+}
+
+static gint by_name(gconstpointer a, gconstpointer b, gpointer unused) {
+  return strcmp(a, b);
+}
+
+void qfs_op_list_past(QfsCoordinator *c, QfsRequest *request) {
+  List *list = g_new(List, 1);
+  *list = (List){.after = g_strdup(request->after),
+                 .entries = g_tree_new_full(by_name, NULL, NULL, (GDestroyNotify)qfs_record_unref),
+                 .limit = request->limit != 0 ? request->limit : 512};
+  QfsOp *op = qfs_op_ref(qfs_op_new(c, request, NULL));
+  op->extra = list;
+  op->extra_free = list_free;
+  qfs_wake_at(c, op->deadline_us);
+  if (goes_on(c, op, QFS_OK))
+    list_living(c, op);
+  qfs_op_unref(c, op);
+}

@@ -1,0 +1,239 @@
+/* sweep_objects.c - chunks of some objects that neither a living nor a past version needs.
+ *
+ * A write does not discard chunks that a past version may name (requests/commit.c). They go here.
+ * A run asks all in-sync nodes for the records that name its objects, and adds the records that are
+ * on their way meanwhile. Every later version is made from one of these. An object without a record
+ * is garbage. Of the others one holder lists the rows, and a row is garbage if each record that
+ * owns it owns a newer whole one of that index. Garbage goes as ever: after a round of settling, and when
+ * nobody has it pinned (replication/chunked_values.c).
+ *
+ * Unlike cluster/replicas/gc/chunks.c a run goes on while nodes are away and while its objects are written. So it
+ * leaves rows of a living value alone that no record owns: they may be those of a write under way.
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "cluster/replicas/protocol/range_digest.h"
+#include "storage/broken.h"
+
+#define ROWS_LIMIT 256
+#define RETRY_US (250 * 1000)
+
+struct QfsObjectSweep {
+  guint64 id;
+  guint64 epoch; /* of the view that it is for */
+  gboolean counts;
+  GArray *objects;     /* QfsObjectId; the last one is being swept */
+  GHashTable *records; /* QfsObjectId -> GPtrArray of the records that name it */
+  guint waiting;       /* for the records of so many nodes */
+  QfsChunk at;         /* rows of the last object up to here are done */
+  guint limit;
+};
+
+static void next_object(QfsCoordinator *c, QfsObjectSweep *run);
+
+void qfs_object_sweep_stop(QfsCoordinator *c) {
+  QfsObjectSweep *run = g_steal_pointer(&c->past.sweep.of_objects);
+  if (run == NULL)
+    return;
+  g_hash_table_unref(run->records);
+  g_array_unref(run->objects);
+  g_free(run);
+}
+
+static QfsObjectId current(const QfsObjectSweep *run) {
+  return g_array_index(run->objects, QfsObjectId, run->objects->len - 1);
+}
+
+/* The run, if the answer is good for it. Else NULL; a run that has failed is over. */
+static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                gpointer ticket) {
+  const guint64 id = qfs_ticket_redeem(ticket);
+  const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  QfsObjectSweep *run = c->past.sweep.of_objects;
+  if (run == NULL || run->id != id)
+    return NULL;
+  if (ok && run->epoch == c->view.epoch && qfs_past_may_work(c)) {
+    qfs_past_note_progress(c);
+    return run;
+  }
+  if (reply != NULL && reply->bad != NULL) /* it may never be mended, and would stop all others */
+    qfs_chunk_gc_want(c);
+  else
+    for (guint i = 0; i < run->objects->len; i++)
+      qfs_past_sweep_object(c, 0, g_array_index(run->objects, QfsObjectId, i));
+  c->past.sweep.is_wanted |= run->counts;
+  c->past.sweep.failed_until_us = c->env->now_us(c->env) + RETRY_US;
+  qfs_object_sweep_stop(c);
+  return NULL;
+}
+
+/* ---- the records ---- */
+
+static void note_record(QfsObjectSweep *run, const QfsRecord *record) {
+  GPtrArray *records = g_hash_table_lookup(run->records, &record->object);
+  if (records == NULL)
+    return;
+  for (guint i = 0; i < records->len; i++) {
+    const QfsRecord *known = records->pdata[i];
+    if (g_str_equal(known->key, record->key) && g_bytes_equal(known->spans, record->spans))
+      return;
+  }
+  g_ptr_array_add(records, qfs_record_ref(record));
+}
+
+void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
+  QfsObjectSweep *run = c->past.sweep.of_objects;
+  if (run == NULL || run->waiting == 0 || BROKEN(object_sweep_sees_no_writes))
+    return;
+  for (guint i = 0; message->records != NULL && i < message->records->len; i++)
+    note_record(run, message->records->pdata[i]);
+}
+
+static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsObjectSweep *run = accepted(c, peer, reply, data);
+  if (run == NULL)
+    return;
+  for (guint i = 0; i < reply->records->len; i++) {
+    const QfsRecord *record = reply->records->pdata[i];
+    if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index)) /* else a leftover */
+      note_record(run, record);
+  }
+  if (--run->waiting == 0)
+    next_object(c, run);
+}
+
+/* ---- the rows of one object ---- */
+
+typedef struct {
+  gboolean is_owned, is_living;
+  guint64 birth, until; /* of the past versions that read it; until is 0 if none does */
+  guint64 bytes;
+} Need;
+
+static void note_reader(Need *need, const QfsRecord *record, guint64 index) {
+  guint64 until;
+  g_autofree char *key = qfs_past_key_living(record->key, &until);
+  if (key == NULL) {
+    need->is_living = TRUE;
+    return;
+  }
+  const guint64 start = MIN(index * QFS_CHUNK_SIZE, record->tail_offset);
+  need->birth = need->until == 0 ? record->birth : MIN(need->birth, record->birth);
+  need->until = MAX(need->until, until);
+  need->bytes = MAX(need->bytes, MIN(record->tail_offset - start, QFS_CHUNK_SIZE));
+}
+
+/* `rows` are all of one index, in the order of their numbers. */
+static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk **rows, guint n,
+                        GPtrArray *garbage) {
+  const GPtrArray *records = g_hash_table_lookup(run->records, &rows[0]->object);
+  g_autofree Need *needs = g_new0(Need, n);
+  gboolean may_be_written = FALSE;
+  for (guint k = 0; k < records->len; k++) {
+    may_be_written |= !qfs_key_is_past(((const QfsRecord *)records->pdata[k])->key);
+    gboolean is_covered = FALSE;
+    for (guint i = n; i-- > 0;) {
+      needs[i].is_owned |= qfs_record_owns(records->pdata[k], rows[i]->version);
+      if (qfs_chunk_is_read_by(rows[i], records->pdata[k], &is_covered))
+        note_reader(&needs[i], records->pdata[k], rows[i]->index);
+    }
+  }
+  for (guint i = 0; i < n; i++) {
+    if (needs[i].is_living || (!needs[i].is_owned && may_be_written))
+      continue;
+    if (needs[i].until == 0 || BROKEN(object_sweep_forgets_past))
+      g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
+    else if (run->counts)
+      qfs_sweep_count(c, needs[i].birth, needs[i].until, needs[i].bytes);
+  }
+}
+
+static void list_rows(QfsCoordinator *c, QfsObjectSweep *run);
+
+static void rows_listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsObjectSweep *run = accepted(c, peer, reply, data);
+  if (run == NULL)
+    return;
+  QfsChunk **rows = (QfsChunk **)reply->chunks->pdata;
+  guint n = 0;
+  while (n < reply->chunks->len && qfs_object_equal(rows[n]->object, current(run)))
+    n++;
+  const gboolean more = reply->more && n == reply->chunks->len;
+  if (more)
+    n = qfs_chunks_whole_groups(reply->chunks, TRUE);
+  g_autoptr(GPtrArray) garbage = qfs_chunks_new();
+  for (guint from = 0, to; from < n; from = to) {
+    for (to = from + 1; to < n && qfs_chunk_same_group(rows[from], rows[to]);)
+      to++;
+    sweep_group(c, run, rows + from, to - from, garbage);
+  }
+  if (garbage->len > 0)
+    qfs_garbage_add(c, c->last_seq, QFS_DISCARD_VERSION, current(run), g_steal_pointer(&garbage));
+  if (!more) {
+    g_array_set_size(run->objects, run->objects->len - 1);
+    next_object(c, run);
+    return;
+  }
+  run->limit = n > 0 ? ROWS_LIMIT : run->limit * 2; /* more rows of one index than a page takes */
+  if (n > 0)
+    run->at = *rows[n - 1];
+  list_rows(c, run);
+}
+
+static void list_rows(QfsCoordinator *c, QfsObjectSweep *run) {
+  const guint64 hash = current(run).placement;
+  QfsPeer *peer = &c->peer[qfs_pick(c, hash, qfs_readable(c, hash))];
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_LIST_CHUNKS, peer->index);
+  message->limit = run->limit;
+  message->chunks = qfs_chunks_new();
+  g_ptr_array_add(message->chunks, qfs_chunk_copy(&run->at));
+  qfs_rpc_send(c, peer, message, rows_listed, qfs_ticket_new(run->id));
+}
+
+static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
+  for (; run->objects->len > 0; g_array_set_size(run->objects, run->objects->len - 1)) {
+    const QfsObjectId object = current(run);
+    const GPtrArray *records = g_hash_table_lookup(run->records, &object);
+    if (records->len == 0) {
+      qfs_garbage_add(c, c->last_seq, QFS_DISCARD_OBJECT, object, NULL);
+      continue;
+    }
+    const guint64 n_chunks = ((const QfsRecord *)records->pdata[0])->tail_offset / QFS_CHUNK_SIZE;
+    run->limit = (guint)MIN(n_chunks + 8, ROWS_LIMIT);
+    run->at = (QfsChunk){.object = {object.placement, object.unique - 1},
+                         .index = G_MAXINT64,
+                         .version = G_MAXUINT64};
+    list_rows(c, run);
+    return;
+  }
+  qfs_object_sweep_stop(c);
+}
+
+void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts) {
+  static guint64 ids; /* only compared for equality */
+  QfsObjectSweep *run = c->past.sweep.of_objects = g_new(QfsObjectSweep, 1);
+  *run =
+      (QfsObjectSweep){.id = ++ids,
+                       .epoch = c->view.epoch,
+                       .counts = counts,
+                       .objects = objects,
+                       .records = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal,
+                                                        g_free, (GDestroyNotify)g_ptr_array_unref),
+                       .waiting = qfs_set_size(c->view.in_sync)};
+  g_autoptr(GPtrArray) names = qfs_chunks_new();
+  for (guint i = objects->len; i-- > 0;) {
+    const QfsChunk name = {.object = g_array_index(objects, QfsObjectId, i)};
+    if (g_hash_table_insert(run->records, g_memdup2(&name.object, sizeof name.object),
+                            qfs_records_new()))
+      g_ptr_array_add(names, qfs_chunk_copy(&name));
+    else
+      g_array_remove_index(objects, i);
+  }
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    qfs_object_sweep_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
+  for (QfsNodeSet rest = c->view.in_sync; rest != 0; rest &= rest - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, peer->index);
+    message->chunks = g_ptr_array_ref(names);
+    qfs_rpc_send(c, peer, message, records_found, qfs_ticket_new(run->id));
+  }
+}

@@ -1,0 +1,36 @@
+/* lag.c - of how many keys a node that is away lacks the newest version.
+ *
+ * Counted are its own keys that changed since it was in sync last, each once, when a write is
+ * complete without it. After a crash those may be among them that it had not told to be on its
+ * disk. What it missed before this coordinator's time is not known, nor what is left of a replica
+ * that is to be rebuilt.
+ */
+#include "cluster/replicas/coordinator_private.h"
+
+void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  const QfsMessageType type = write->message->type;
+  const QfsNodeSet all = qfs_view_all(c);
+  QfsNodeSet without = all & ~qfs_peers_in(c, PEER_TRUSTED) & ~write->acked;
+  if (type != QFS_MESSAGE_APPLY && type != QFS_MESSAGE_COMMIT) /* no record changes */
+    return;
+  for (; without != 0; without &= without - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(without) + 1];
+    if (peer->missed == NULL)
+      peer->missed = g_hash_table_new(NULL, NULL);
+    for (guint i = 0; i < write->n_hashes && g_hash_table_size(peer->missed) < QFS_BEHIND_MAX; i++)
+      if (qfs_set_has(qfs_placement_holders(write->hashes[i], all, qfs_replicas(c)), peer->index))
+        g_hash_table_add(peer->missed, GSIZE_TO_POINTER(write->hashes[i]));
+  }
+}
+
+void qfs_missed_forget(QfsPeer *peer) {
+  g_clear_pointer(&peer->missed, g_hash_table_unref);
+}
+
+gint64 qfs_missed_count(const QfsPeer *peer) {
+  if (peer->state == PEER_TRUSTED)
+    return 0;
+  if (peer->trusted_since_us == 0 || peer->rebuild || peer->damaged || peer->evicted)
+    return -1;
+  return peer->missed != NULL ? g_hash_table_size(peer->missed) : 0;
+}

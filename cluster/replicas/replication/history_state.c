@@ -1,0 +1,102 @@
+/* history_state.c - see history_state.h. */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+guint64 qfs_past_newest(const QfsCoordinator *c) {
+  const gboolean is_unknown =
+      c->config.has_past && !c->past.is_loaded && !BROKEN(past_unkept_until_loaded);
+  const guint64 start = is_unknown ? QFS_SEQ(c->first_epoch, 0) : 0;
+  for (guint i = c->past.moments->len; i-- > 0;) {
+    const QfsKeptMoment *kept = c->past.moments->pdata[i];
+    if (kept->lost_in == NULL && (kept->state != MOMENT_TAKEN || !BROKEN(past_unkept_until_stored)))
+      return MAX(start, kept->moment.position);
+  }
+  return start;
+}
+
+gboolean qfs_past_has_suspects(const QfsCoordinator *c) {
+  return c->past.sweep.objects.length > 0 || c->past.sweep.of_objects != NULL;
+}
+
+gboolean qfs_past_has_room(const QfsCoordinator *c) {
+  return qfs_past_newest(c) != 0 || c->past.sweep.has_garbage || qfs_past_has_suspects(c);
+}
+
+gboolean qfs_past_use(QfsCoordinator *c, guint64 position) {
+  for (guint i = c->past.moments->len; i-- > 0;) {
+    QfsKeptMoment *kept = c->past.moments->pdata[i];
+    if (kept->moment.position == position && kept->state == MOMENT_KEPT && kept->lost_in == NULL) {
+      kept->read_us = c->env->now_us(c->env);
+      return TRUE;
+    }
+  }
+  return BROKEN(past_read_after_its_end);
+}
+
+gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version) {
+  const guint64 newest = qfs_past_newest(c);
+  if (newest == 0 || !qfs_record_exists(version) || version->birth > newest)
+    return FALSE;
+  /* A value whose chunks are lost would be read as zeros. */
+  if (!qfs_object_is_none(version->object) && qfs_is_lost(c, version->object.placement))
+    return FALSE;
+  return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
+}
+
+gboolean qfs_moment_shows(const QfsKeptMoment *kept, guint64 birth, guint64 until) {
+  return kept->lost_in == NULL && birth <= kept->moment.position && kept->moment.position <= until;
+}
+
+gboolean qfs_past_is_shown(const QfsCoordinator *c, guint64 birth, guint64 until) {
+  for (guint i = c->past.moments->len; i-- > 0;)
+    if (qfs_moment_shows(c->past.moments->pdata[i], BROKEN(past_collected_early) ? until : birth,
+                         until))
+      return TRUE;
+  return !c->past.is_loaded;
+}
+
+void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version) {
+  QfsRecord *past = qfs_record_copy(version);
+  g_free(past->key);
+  past->key = qfs_past_key(version->key, qfs_past_newest(c));
+  GPtrArray *records = qfs_records_new();
+  g_ptr_array_add(records, past);
+  qfs_past_write(c, records);
+}
+
+static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  c->past.sweep.is_wanted |= write->precedes_versions; /* to count its room */
+  for (guint i = 0; i < write->message->records->len; i++)
+    qfs_key_done(c, qfs_key_find(c, ((const QfsRecord *)write->message->records->pdata[i])->key));
+}
+
+guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records) {
+  const guint64 seq = qfs_next_seq(c);
+  g_autofree guint64 *hashes = g_new(guint64, records->len);
+  for (guint i = 0; i < records->len; i++) {
+    QfsRecord *record = records->pdata[i];
+    QfsKey *key = qfs_key_use(c, record->key);
+    record->seq = seq;
+    hashes[i] = key->hash;
+    /* Readers see it at once. It is true already (H3), or nobody may read its moment. */
+    qfs_key_set_base(key, NULL);
+    if (qfs_record_compare(record, key->newest) > 0) {
+      qfs_record_unref(key->acked);
+      qfs_record_unref(key->newest);
+      key->newest = qfs_record_ref(key->acked = qfs_record_ref(record));
+    }
+    qfs_key_bump(c, key->hash);
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  message->records = records;
+  /* A past version takes the room that its living one leaves, so deletes go on on a full disk. */
+  message->makes_space = TRUE;
+  qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
+  return seq;
+}
+
+void qfs_past_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {
+  const QfsSuspectObject suspect = {object, seq};
+  g_queue_push_tail(&c->past.sweep.objects, g_memdup2(&suspect, sizeof suspect));
+  c->past.is_busy = TRUE;
+}

@@ -1,0 +1,198 @@
+/* sync.c - moves the settled mark: in rounds, every in-sync node makes all that it has durable.
+ *
+ * A round takes the mark m below which every write is complete, asks all in-sync nodes to put
+ * everything on stable storage and to remember m, and when all of them have, m is settled (C5). The
+ * nodes learn that by the next round, or by one more when it gets quiet. A node's own mark is
+ * durable before the settled one is: a file that shows less than the settled mark is an older copy.
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+/* An urgent round that cannot start is tried again after this delay. Without a delay, the
+ * coordinator would spin until the view is stable. */
+#define RETRY_US 1000
+
+void qfs_settle_soon(QfsCoordinator *c) {
+  if (c->settle.is_running)
+    return;
+  c->settle.at_us = c->env->now_us(c->env);
+  qfs_wake_at(c, c->settle.at_us);
+}
+
+/* Schedules a round, unless one is due earlier. If many bytes wait to be settled, the round is due
+ * after `urgent_delay_us` instead of the usual delay. */
+static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
+  const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->settle.is_running;
+  const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SETTLE_DELAY_US;
+  const gint64 at_us = c->env->now_us(c->env) + (is_urgent ? urgent_delay_us : usual_delay_us);
+  if (c->settle.at_us != 0 && c->settle.at_us <= at_us)
+    return;
+  c->settle.at_us = at_us;
+  qfs_wake_at(c, c->settle.at_us);
+}
+
+void qfs_settle_dirty(QfsCoordinator *c) {
+  schedule_round(c, 0);
+}
+
+guint64 qfs_settle_position(QfsCoordinator *c) {
+  const guint64 seq = qfs_next_seq(c);
+  c->settle.n_issued++;
+  qfs_settle_dirty(c);
+  return seq;
+}
+
+static void settle_finish(QfsCoordinator *c) {
+  c->settle.is_running = FALSE;
+  c->settle.done = c->settle.id;
+  gboolean progress = c->settle.mark > c->settled;
+  c->settled = MAX(c->settled, c->settle.mark);
+  c->settle.n_settled = c->settle.n_issued_at_start;
+  c->settle.told = c->settle.told_next;
+  if (c->settle.rested != 0)
+    c->rest.rested_told = c->settle.rested;
+  qfs_quota_settled(c);
+  qfs_writes_settled(c);
+  qfs_garbage_collect(c);
+  if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
+      qfs_strays_are_due(c) || c->view.n_unsettled > 1 || c->view.n_partial_starts > 0)
+    c->view_dirty = TRUE; /* the list of unsettled sets may shrink */
+  gboolean again = !qfs_is_settled(c) || c->settle.told < c->settled ||
+                   (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
+  if (again && c->closing && qfs_is_settled(c))
+    qfs_settle_now(c);
+  else if (again)
+    qfs_settle_dirty(c);
+  QFS_ANNOUNCE(settled, c);
+}
+
+static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree guint64 *id = data;
+  /* Without space for its mark a node has missed nothing: where the others need it, it stays, and
+   * the next round asks again. */
+  if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
+    reply = NULL;
+  else if (reply != NULL)
+    peer->stats = reply->stats;
+  if (!c->settle.is_running || *id != c->settle.id) {
+    qfs_settle_dirty(c);
+    return;
+  }
+  if ((reply == NULL || c->view_stale) && !BROKEN(settle_despite_loss)) {
+    c->settle.is_running = FALSE; /* try again when the view has followed */
+    qfs_settle_dirty(c);
+    return;
+  }
+  c->settle.waiting &= ~QFS_NODE_BIT(peer->index);
+  if (c->settle.waiting == 0 || BROKEN(settle_without_all))
+    settle_finish(c);
+}
+
+static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
+  QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
+  *out_issued = c->settle.n_issued - g_queue_get_length(&c->writes.under_way);
+  return first != NULL && !BROKEN(settle_past_flights) ? first->seq - 1 : c->last_seq;
+}
+
+void qfs_settle_now(QfsCoordinator *c) {
+  c->settle.at_us = 0;
+  if (!c->view_known || !c->serving)
+    return;
+  if (!BROKEN(full_node_keeps_unsettled))
+    qfs_peers_leave_full(c);
+  /* All in-sync nodes must take part: wait until the view has dropped who is away. And nobody else
+   * may think that it is of the in-sync set: nodes may remember a proposal that was given up and
+   * named them, and the next start may go by it; then a mark that moved without them makes them
+   * look like older copies. */
+  QfsNodeSet members = c->view.in_sync;
+  if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
+      c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
+    schedule_round(c, RETRY_US);
+    return;
+  }
+  c->settle.is_running = TRUE;
+  c->settle.id++;
+  qfs_garbage_round(c);
+  c->settle.mark = complete_mark(c, &c->settle.n_issued_at_start);
+  c->settle.told_next = c->settled;
+  c->settle.rested = qfs_rest_begin(c) ? c->rest.rested : 0;
+  c->settle.waiting = members;
+  for (; members != 0; members &= members - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
+    message->mark = c->settle.mark;
+    message->settled = c->settled;
+    message->rested = c->settle.rested;
+    qfs_rpc_send(c, peer, message, settle_reply, g_memdup2(&c->settle.id, sizeof c->settle.id));
+  }
+}
+
+void qfs_settle_tick(QfsCoordinator *c, gint64 now_us) {
+  if (c->settle.at_us != 0 && now_us >= c->settle.at_us)
+    qfs_settle_now(c);
+  else if (c->settle.at_us != 0)
+    qfs_wake_at(c, c->settle.at_us);
+}
+
+/* ---- the ceilings of the clock and of numbers ---- */
+
+typedef struct {
+  guint refs;
+  QfsNodeSet acked;
+  guint64 ceiling, numbers;
+} Raise;
+
+static void ceiling_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  Raise *raise = data;
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
+    gboolean had = qfs_view_has_majority(c, raise->acked);
+    raise->acked |= QFS_NODE_BIT(peer->index);
+    if (!had && qfs_view_has_majority(c, raise->acked)) {
+      c->clock.ceiling = MAX(c->clock.ceiling, raise->ceiling);
+      c->number_ceiling = MAX(c->number_ceiling, raise->numbers);
+      c->raising_ceiling = FALSE;
+      qfs_ops_resume(c);
+    }
+  }
+  if (--raise->refs == 0) {
+    if (!qfs_view_has_majority(c, raise->acked)) {
+      c->raising_ceiling = FALSE;
+      qfs_ops_resume(c);
+    }
+    g_free(raise);
+  }
+}
+
+void qfs_ceiling_raise(QfsCoordinator *c) {
+  if (c->raising_ceiling)
+    return;
+  QfsNodeSet alive = qfs_peers_alive(c);
+  if (!qfs_view_has_majority(c, alive))
+    return;
+  c->raising_ceiling = TRUE;
+  Raise *raise = g_new0(Raise, 1);
+  raise->ceiling =
+      qfs_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
+  raise->numbers = c->next_number + QFS_NUMBERS_AHEAD;
+  raise->refs = qfs_set_size(alive);
+  for (; alive != 0; alive &= alive - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(alive) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
+    message->ceiling = raise->ceiling;
+    message->numbers = raise->numbers;
+    qfs_rpc_send(c, peer, message, ceiling_reply, raise);
+  }
+}
+
+guint64 qfs_next_number(QfsCoordinator *c) {
+  if (c->next_number + QFS_NUMBERS_AHEAD / 2 > c->number_ceiling)
+    qfs_ceiling_raise(c);
+  if (c->next_number >= c->number_ceiling)
+    return 0;
+  qfs_new_directories_note_number(&c->new_directories, ++c->next_number);
+  return c->next_number;
+}
+
+guint64 qfs_coordinator_number(QfsCoordinator *c) {
+  return c->view_known ? qfs_next_number(c) : 0;
+}

@@ -1,0 +1,336 @@
+/* list.c - LIST: one page of a directory, merged from enough in-sync nodes to see every key.
+ *
+ * Any N-K+1 of the base nodes include a holder of every key. Rows whose key has something in flight
+ * are replaced by what is acknowledged, both as of the start and as of the end of the page.
+ * Tombstones count as rows, and a directory may have had a million of names: as long as the nodes
+ * answer, who asked goes on waiting. All lists are in the order of names, and so is what they
+ * become.
+ */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+#define LIST_LIMIT_MAX 4096
+#define WHOLE_LIMIT 1024
+
+typedef struct {
+  char *dir, *after;
+  /* of a file that is looked for: then names are whole keys; 0: what is in `dir` is listed */
+  guint64 number;
+  guint limit;
+  guint reach; /* rows that are read from a node at once; more and more while they are tombstones */
+  QfsNodeSet failed;
+  guint left, tries;
+  guint64 base_epoch; /* `left` was reckoned by the base of this view */
+  QfsStatus status;
+  gboolean repairing; /* a bad row was met */
+  gboolean whole;     /* with data */
+  gboolean with_tombstones;
+  gboolean more;
+  /* of a file that is looked for: too few nodes answer to say that there is none */
+  gboolean partial;
+  char *cut;     /* smallest last name of the nodes that have more: beyond it is unknown */
+  gsize name_at; /* where the name begins in a key of the directory */
+  /* QfsRecord in the order of names, of each the newest; NULL: nothing was asked yet */
+  GPtrArray *found;
+  QfsOp *op; /* borrowed, of `data`; NULL: none waits for it */
+  QfsListDone done;
+  gpointer data;
+} Page;
+
+static void page_start(QfsCoordinator *c, Page *page);
+
+static void page_free(Page *page) {
+  g_free(page->dir);
+  g_free(page->after);
+  g_free(page->cut);
+  g_clear_pointer(&page->found, g_ptr_array_unref);
+  g_slice_free(Page, page);
+}
+
+static const char *name_in(const Page *page, const char *key) {
+  return key + page->name_at;
+}
+
+static const char *name_of(const Page *page, const QfsRecord *record) {
+  return name_in(page, record->key);
+}
+
+/* Which of two lists has the next name: <0 a, >0 b, 0 both. */
+static int next_of(const char *a, const char *b) {
+  return a == NULL ? 1 : b == NULL ? -1 : strcmp(a, b);
+}
+
+static const char *name_at(const Page *page, const GPtrArray *records, guint i) {
+  return i < records->len ? name_of(page, records->pdata[i]) : NULL;
+}
+
+/* The newer of two versions; the other one is given back. */
+static QfsRecord *newer(QfsRecord *a, QfsRecord *b) {
+  const gboolean first = (qfs_record_compare(a, b) >= 0) != BROKEN(list_takes_older);
+  qfs_record_unref(first ? b : a);
+  return first ? a : b;
+}
+
+/* What a node answered, in the order of names, comes to what was found. Takes the records. */
+static void found(Page *page, GPtrArray *list) {
+  GPtrArray *known = page->found,
+            *both = g_ptr_array_new_full(known->len + list->len, (GDestroyNotify)qfs_record_unref);
+  for (guint i = 0, j = 0; i < known->len || j < list->len;) {
+    const int next = next_of(name_at(page, known, i), name_at(page, list, j));
+    QfsRecord *a = next <= 0 ? known->pdata[i++] : NULL, *b = next >= 0 ? list->pdata[j++] : NULL;
+    g_ptr_array_add(both, next == 0 ? newer(a, b) : next < 0 ? a : b);
+  }
+  g_free(g_ptr_array_steal(known, NULL));
+  g_free(g_ptr_array_steal(list, NULL));
+  g_ptr_array_unref(known);
+  page->found = both;
+}
+
+/* keys of one directory, or any where names are whole keys */
+static gint by_name(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsKey *const *)a)->key, (*(QfsKey *const *)b)->key);
+}
+
+/* Those that are in memory of the directory behind the page's beginning, in the order of names. */
+static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
+  GPtrArray *keys = g_ptr_array_new();
+  GHashTableIter iter;
+  gpointer value;
+  gsize len = strlen(page->dir);
+  g_hash_table_iter_init(&iter, c->keys);
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    QfsKey *key = value;
+    const char *name;
+    gsize dir_len;
+    qfs_key_split(key->key, &dir_len, &name);
+    if (BROKEN(list_without_memory) || !key->have_base)
+      continue;
+    if (page->number != 0) {
+      if (!qfs_key_is_past(key->key))
+        g_ptr_array_add(keys, key);
+      continue;
+    }
+    if (dir_len != len || memcmp(key->key, page->dir, len) != 0 || name[0] == '\0' ||
+        (page->after != NULL &&
+         strcmp(name, page->after) <= (BROKEN(page_repeats_its_start) ? -1 : 0)))
+      continue;
+    if (key->key[0] == '/' && len == 0)
+      continue;
+    g_ptr_array_add(keys, key);
+  }
+  g_ptr_array_sort(keys, by_name);
+  return keys;
+}
+
+/* What is acknowledged of keys in memory when the nodes are asked. */
+static void find_in_memory(QfsCoordinator *c, Page *page) {
+  g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
+  g_clear_pointer(&page->found, g_ptr_array_unref);
+  page->found = qfs_records_new();
+  for (guint i = 0; i < keys->len; i++) {
+    const QfsKey *key = keys->pdata[i];
+    if (key->acked != NULL)
+      g_ptr_array_add(page->found, qfs_record_ref(key->acked));
+  }
+}
+
+/* Puts what was found into `entries`, up to the cut and as many as are wanted. What is in memory of
+ * a key by now decides, whatever was read. TRUE: there is more, within the cut. */
+static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
+  for (guint i = 0, j = 0; i < page->found->len || j < keys->len;) {
+    const QfsKey *key = j < keys->len ? keys->pdata[j] : NULL;
+    const char *in_memory = key != NULL ? name_in(page, key->key) : NULL,
+               *read = name_at(page, page->found, i);
+    const int next = next_of(read, in_memory);
+    QfsRecord *record = next < 0 ? page->found->pdata[i] : key->acked;
+    if (page->cut != NULL && strcmp(next < 0 ? read : in_memory, page->cut) > 0)
+      return FALSE;
+    i += next <= 0;
+    j += next >= 0;
+    if (page->number != 0 && record != NULL &&
+        (!qfs_record_exists(record) || record->number != page->number))
+      continue;
+    if (record != NULL && entries->len == page->limit)
+      return TRUE;
+    /* tombstones count as places, not as entries */
+    if (record != NULL && (page->with_tombstones || qfs_record_exists(record)))
+      g_ptr_array_add(entries, qfs_record_ref(record));
+  }
+  return FALSE;
+}
+
+static void page_end(QfsCoordinator *c, Page *page) {
+  g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
+  g_autoptr(GPtrArray) entries =
+      g_ptr_array_new_full(page->limit, (GDestroyNotify)qfs_record_unref);
+  const gboolean more = fill(page, keys, entries) || page->cut != NULL;
+  if (more && entries->len == 0 && page->cut != NULL) { /* nothing but tombstones so far: go on */
+    g_free(page->after);
+    page->after = g_steal_pointer(&page->cut);
+    page->reach = MIN(page->reach * 4, LIST_LIMIT_MAX);
+    if (page->op != NULL)
+      qfs_op_goes_on(c, page->op);
+    page_start(c, page);
+    return;
+  }
+  page->done(c, QFS_OK, entries, more || page->partial, page->data);
+  page_free(page);
+}
+
+/* Beyond the last name of a node that has more anything may be. */
+static void cut_at(Page *page, const char *last) {
+  if (page->cut != NULL && strcmp(last, page->cut) >= 0)
+    return;
+  g_free(page->cut);
+  page->cut = g_strdup(last);
+}
+
+static gint by_key(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
+}
+
+static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  Page *page = data;
+  if (read->status != QFS_OK) {
+    page->failed |= qfs_read_bit(read);
+    page->status = read->status;
+    if (read->bad != NULL && c->peer[read->node].state == PEER_TRUSTED &&
+        c->peer[read->node].incarnation == read->incarnation) {
+      QFS_ANNOUNCE(bad_row, c, &c->peer[read->node], read->bad, FALSE, read->reason);
+      page->repairing = TRUE;
+    } else if (read->status == QFS_IO && c->peer[read->node].state == PEER_TRUSTED &&
+               qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(read->node)))
+      qfs_peer_fail(c, &c->peer[read->node], read->reason ? read->reason : "read failed",
+                    read->corrupt);
+  } else {
+    if (page->number != 0)
+      g_ptr_array_sort(read->list, by_key);
+    if (read->more && read->list->len > 0)
+      cut_at(page, name_at(page, read->list, read->list->len - 1));
+    found(page, read->list);
+  }
+  if (page->status == QFS_OK && --page->left > 0)
+    return;
+  if (page->status == QFS_OK && page->base_epoch == c->base_epoch) {
+    page_end(c, page);
+    return;
+  }
+  g_clear_pointer(&page->cut, g_free);
+  page_start(c, page);
+}
+
+static void page_again(QfsCoordinator *c, gpointer data) {
+  page_start(c, data);
+}
+
+static void page_start(QfsCoordinator *c, Page *page) {
+  QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_mute(c);
+  guint base = qfs_set_size(c->view.base),
+        need = base - MIN(base, qfs_replicas(c)) + !BROKEN(list_too_few);
+  if (qfs_set_size(trusted) < need && page->repairing && !g_queue_is_empty(&c->repair.queue)) {
+    page->repairing = FALSE;
+    page->failed = 0;
+    qfs_waiters_add(&c->repair.waiters, page_again, page); /* the others do not suffice */
+    return;
+  }
+  const gboolean given_up = page->op != NULL && page->op->dead;
+  if (!given_up && qfs_set_size(trusted) < need && qfs_wait_while_held_up(c, page_again, page)) {
+    page->failed = 0;
+    return;
+  }
+  page->partial = page->number != 0 && trusted != 0 && (c->blocked || qfs_set_size(trusted) < need);
+  if (page->partial)
+    need = MIN(need, qfs_set_size(trusted));
+  if (given_up || (c->blocked && !page->partial) || qfs_set_size(trusted) < need ||
+      ++page->tries > 10000) {
+    QfsStatus status = page->status == QFS_IO ? QFS_IO : QFS_NO_QUORUM;
+    page->done(c, status, NULL, FALSE, page->data);
+    page_free(page);
+    return;
+  }
+  page->status = QFS_OK;
+  page->base_epoch = c->base_epoch;
+  find_in_memory(c, page);
+  page->left = need;
+  const QfsRead what = {.kind = page->number != 0 ? QFS_READ_NUMBERED : QFS_READ_LIST,
+                        .index = page->number,
+                        .key = g_ref_string_new(page->dir),
+                        .after = g_strdup(page->after),
+                        .limit = page->reach,
+                        .whole = page->whole};
+  qfs_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed, page);
+}
+
+/* A node has K of N names: so many rows of each node make a page, and some more, since they are not
+ * spread evenly. */
+static guint first_reach(const QfsCoordinator *c, guint limit) {
+  const guint base = MAX(qfs_set_size(c->view.base), 1), replicas = MIN(qfs_replicas(c), base);
+  return MIN(limit, limit * replicas / base + limit / 16 + 8);
+}
+
+typedef enum { LIST_NAMES, LIST_WITH_TOMBSTONES, LIST_WHOLE } Listing;
+
+static void list_page(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
+                      Listing what, QfsListDone done, gpointer data) {
+  Page *page = g_slice_new0(Page);
+  page->op = op;
+  page->dir = g_strdup(dir);
+  g_autofree char *first = qfs_key_join(dir, "");
+  page->name_at = strlen(first);
+  page->after = g_strdup(after);
+  page->limit = CLAMP(limit, 1, LIST_LIMIT_MAX);
+  page->reach = first_reach(c, page->limit);
+  page->whole = what == LIST_WHOLE;
+  page->with_tombstones = what != LIST_NAMES;
+  page->done = done;
+  page->data = data;
+  page_start(c, page);
+}
+
+void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data) {
+  Page *page = g_slice_new0(Page);
+  page->number = number;
+  page->dir = g_strdup("");
+  page->limit = page->reach = WHOLE_LIMIT;
+  page->done = done;
+  page->data = data;
+  page_start(c, page);
+}
+
+/* ---- the request ---- */
+
+static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
+                   gpointer data) {
+  QfsOp *op = data;
+  if (op->request != NULL) {
+    if (status == QFS_OK) {
+      for (guint i = 0; i < entries->len; i++)
+        qfs_directory_note(c, entries->pdata[i]);
+      op->request->entries = g_ptr_array_ref(entries);
+      op->request->more = more;
+    }
+    qfs_op_finish(c, op, status);
+  }
+  qfs_op_unref(c, op);
+}
+
+void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
+  QfsOp *op = qfs_op_new(c, request, NULL);
+  op->sent = TRUE; /* nothing to unwind */
+  qfs_wake_at(c, op->deadline_us);
+  list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
+            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, listed,
+            qfs_op_ref(op));
+}
+
+void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
+                    QfsListDone done, gpointer data) {
+  list_page(c, op, dir, after, limit, LIST_NAMES, done, data);
+}
+
+void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
+                    gpointer data) {
+  list_page(c, NULL, dir, after, WHOLE_LIMIT, LIST_WHOLE, done, data);
+}

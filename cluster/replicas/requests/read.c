@@ -1,0 +1,266 @@
+/* read.c - READ and SEEK: the bytes and holes of one version of a value. */
+#include "cluster/replicas/coordinator_private.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+/* ---- READ ---- */
+
+gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read) {
+  const gboolean has_others = qfs_read_failed(c, object.placement, read);
+  if (read->bad != NULL)
+    op->bad_at |= qfs_read_bit(read);
+  if (++op->tries <= c->n_peers && (has_others || read->status != QFS_IO))
+    return TRUE;
+  qfs_op_finish(c, op, read->status);
+  return FALSE;
+}
+
+static void read_step(QfsCoordinator *c, QfsOp *op);
+
+/* There is no row where there is one of a newer write: a hole, and the row may be of a write that
+ * was never finished; or the value was changed in place since, and its former row trimmed. */
+static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  if (request != NULL) {
+    const QfsRecord *record = request->record;
+    QfsObject *object = qfs_object_find(c, record->object);
+    gboolean kept = object != NULL && object->pins > 0;
+    if (newest != NULL && qfs_object_equal(newest->object, record->object))
+      kept = qfs_record_compare(newest, record) == 0;
+    if (status == QFS_OK && !kept)
+      status = QFS_STALE;
+    if (status != QFS_OK)
+      g_clear_pointer(&request->data, g_bytes_unref);
+    qfs_op_finish(c, op, status);
+  }
+  qfs_op_unref(c, op);
+}
+
+/* `met_newer`: a row of a newer write may have replaced one of this version. The rows of a past version stay as
+ * long as its moment does. */
+static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
+  QfsRequest *request = op->request;
+  if (request->moment == 0 && met_newer) {
+    qfs_fetch(c, request->record->key, hole_compared, qfs_op_ref(op));
+    return;
+  }
+  const gboolean is_kept = request->moment == 0 || qfs_past_use(c, request->moment);
+  if (!is_kept)
+    g_clear_pointer(&request->data, g_bytes_unref);
+  qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
+}
+
+/* A discard takes the version's rows, and leaves older ones that a moment needs. */
+static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
+                                    const QfsRecord *record) {
+  const QfsObject *object = qfs_object_find(c, record->object);
+  return read->is_overwritten && qfs_record_newest_write(record) < c->chunks.discarded_seq &&
+         (object == NULL || object->pins == 0) && !BROKEN(rows_of_the_past_read);
+}
+
+static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  if (request == NULL) {
+    qfs_op_unref(c, op);
+    return;
+  }
+  QfsRecord *record = request->record;
+  if (read->status != QFS_OK) {
+    if (qfs_op_may_read_again(c, op, record->object, read))
+      read_step(c, op);
+  } else {
+    request->data =
+        qfs_value_join(record, request->offset, request->length, read->chunks, read->count);
+    end_reading(c, op, read->newer || may_have_read_older(c, read, record));
+  }
+  qfs_op_unref(c, op);
+}
+
+/* Who may be asked for the version's chunks now. 0: parked or answered. */
+static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
+  QfsNodeSet mute = qfs_peers_mute(c);
+  QfsNodeSet nodes =
+      qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
+  if (nodes == 0 && ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_is_held_up(c)))
+    qfs_op_park(c, op); /* the chunks are on their way */
+  else if (nodes == 0)
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+  return nodes;
+}
+
+static void read_step(QfsCoordinator *c, QfsOp *op) {
+  if (op->request == NULL)
+    return;
+  QfsRequest *request = op->request;
+  QfsRecord *record = request->record;
+  QfsNodeSet nodes = nodes_with_chunks(c, op, record);
+  if (nodes == 0)
+    return;
+  guint64 end = MIN(request->offset + request->length, record->tail_offset);
+  const guint64 index = request->offset / QFS_CHUNK_SIZE;
+  const guint count = (guint)((end + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE - index);
+  qfs_chunks_read(c, record, index, count, nodes, op->bad_at, chunks_read, qfs_op_ref(op));
+}
+
+void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
+  QfsOp *op = qfs_op_new(c, request, read_step);
+  QfsRecord *record = request->record;
+  op->sent = TRUE; /* a read has nothing to unwind */
+  guint64 size = record->attr.size;
+  request->offset = MIN(request->offset, size);
+  request->length = MIN(request->length, size - request->offset);
+  if (request->offset >= record->tail_offset || request->length == 0) {
+    request->data = qfs_value_join(record, request->offset, request->length, NULL, 0);
+    end_reading(c, op, FALSE);
+    return;
+  }
+  qfs_wake_at(c, op->deadline_us);
+  read_step(c, op);
+}
+
+/* ---- SEEK ---- */
+
+/* Bytes are told from holes in pieces of this size, as other filesystems do. */
+#define SEEK_GRAIN 4096
+
+/* A look at chunks from `index` on, at one or two nodes. */
+typedef struct {
+  guint64 index;
+  guint answers;
+  QfsNodeSet not_at; /* asked */
+  gboolean found;    /* at `at`, whose row has `length` bytes; else all before `at` was looked at */
+  guint64 at;
+  guint length;
+  /* in this look or an earlier one, a chunk without a row had one of a newer write */
+  gboolean newer;
+} QfsSeek;
+
+static QfsSeek *seek_of(const QfsOp *op) {
+  return op->extra;
+}
+
+static guint64 round_up(guint64 at) {
+  return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN;
+}
+
+/* There is nothing of the kind in the chunks. */
+static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean hole) {
+  gsize len = g_bytes_get_size(record->tail);
+  guint64 end = len > 0 ? round_up(record->tail_offset + len) : record->tail_offset;
+  guint64 at = hole ? MAX(offset, end) : MAX(offset, record->tail_offset);
+  return hole || at < end ? MIN(at, record->attr.size) : record->attr.size;
+}
+
+/* A chunk that was found to have bytes, or not to be full. FALSE: not what is looked for, at or
+ * after the offset. */
+static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
+  guint64 start = seek->at * QFS_CHUNK_SIZE,
+          end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
+  gboolean hole = (request->flags & QFS_SEEK_HOLE) != 0;
+  *out = MAX(request->offset, hole ? end : start);
+  return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->record->tail_offset);
+}
+
+static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index);
+
+static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
+  op->request->offset = MIN(offset, op->request->record->attr.size);
+  end_reading(c, op, seek_of(op)->newer);
+}
+
+/* A row may be lost at one of two holders: bytes are where either has them, a hole is where both
+ * have none. */
+static void seek_merge(QfsOp *op, const QfsRead *read) {
+  QfsSeek *seek = seek_of(op);
+  gboolean hole = (op->request->flags & QFS_SEEK_HOLE) != 0;
+  gboolean better = hole ? read->index > seek->at : read->index < seek->at;
+  if (seek->answers > 0 && read->index == seek->at && read->found == seek->found) {
+    seek->length = MAX(seek->length, read->length);
+  } else if (seek->answers == 0 || better || (read->index == seek->at && read->found != hole)) {
+    seek->at = read->index;
+    seek->found = read->found;
+    seek->length = read->length;
+  }
+  seek->answers++;
+  seek->newer |= read->newer;
+}
+
+static void seek_ask(QfsCoordinator *c, QfsOp *op);
+
+static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  QfsSeek *seek = seek_of(op);
+  guint64 at;
+  if (request == NULL) {
+    qfs_op_unref(c, op);
+    return;
+  }
+  seek->not_at |= qfs_read_bit(read);
+  if (read->status != QFS_OK) {
+    if (qfs_op_may_read_again(c, op, request->record->object, read))
+      seek_from(c, op, seek->index);
+  } else {
+    op->tries = 0;
+    seek_merge(op, read);
+    QfsNodeSet nodes =
+        qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
+        ~qfs_peers_mute(c);
+    if (seek->answers == 1 && !BROKEN(seek_not_confirmed) && (nodes & ~seek->not_at) != 0)
+      seek_ask(c, op);
+    else if (seek->found && seek_in_chunk(request, seek, &at))
+      seek_done(c, op, at);
+    else
+      seek_from(c, op, seek->found ? seek->at + 1 : seek->at);
+  }
+  qfs_op_unref(c, op);
+}
+
+static void seek_ask(QfsCoordinator *c, QfsOp *op) {
+  QfsRequest *request = op->request;
+  QfsRecord *record = request->record;
+  QfsNodeSet nodes = nodes_with_chunks(c, op, record);
+  if (nodes == 0)
+    return;
+  const QfsRead what = {.kind = QFS_READ_SEEK,
+                        .object = record->object,
+                        .index = seek_of(op)->index,
+                        .end = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE,
+                        .hole = (request->flags & QFS_SEEK_HOLE) != 0,
+                        .spans = g_bytes_ref(record->spans)};
+  QfsNodeSet except = seek_of(op)->not_at | op->bad_at;
+  except = (nodes & ~except) != 0 ? except : seek_of(op)->not_at;
+  qfs_ask(c, &what, record->object.placement, nodes, (nodes & ~except) != 0 ? except : 0, 1,
+          seek_read, qfs_op_ref(op));
+}
+
+/* Looks at the chunks from `index` on. */
+static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
+  const QfsRecord *record = op->request->record;
+  *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
+  if (index * QFS_CHUNK_SIZE >= record->tail_offset)
+    seek_done(c, op,
+              seek_in_tail(record, op->request->offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
+  else
+    seek_ask(c, op);
+}
+
+static void seek_step(QfsCoordinator *c, QfsOp *op) {
+  if (op->request != NULL)
+    seek_from(c, op, seek_of(op)->index);
+}
+
+void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
+  QfsOp *op = qfs_op_new(c, request, seek_step);
+  op->extra = g_new0(QfsSeek, 1);
+  op->extra_free = g_free;
+  op->sent = TRUE; /* nothing to unwind */
+  request->offset = MIN(request->offset, request->record->attr.size);
+  qfs_wake_at(c, op->deadline_us);
+  qfs_op_ref(op);
+  seek_from(c, op, request->offset / QFS_CHUNK_SIZE);
+  qfs_op_unref(c, op);
+}

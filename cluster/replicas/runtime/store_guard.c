@@ -1,0 +1,176 @@
+/* store_guard.c - see store_guard.h. Fields say what guards them. */
+#include "cluster/replicas/runtime/store_guard.h"
+
+#include "cluster/replicas/runtime/thread_exit.h"
+#include "storage/files/lock_file.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define LOOK_MS 1000
+#define STOP_PATIENCE_US (2 * G_USEC_PER_SEC)
+
+struct QfsStoreKeeper {
+  char *dir;
+  GThread *thread;
+  QfsEnded ended;
+  GMutex lock;
+  GCond wake;
+  gboolean quit; /* lock */
+  char *conf;    /* lock: text of store.conf */
+  char *fault;   /* lock */
+  int own_lock;  /* lock: taken in place of the lost one; -1: none */
+  dev_t device;  /* the thread's: of the lock that the store has */
+  ino_t inode;
+};
+
+static gboolean is_left(int pid, gconstpointer data) {
+  (void)pid, (void)data;
+  return FALSE;
+}
+
+static gboolean has_lock(const QfsStoreKeeper *self, const char *path) {
+  struct stat st;
+  return stat(path, &st) == 0 && st.st_dev == self->device && st.st_ino == self->inode;
+}
+
+/* NULL: taken. */
+static char *take_lock(QfsStoreKeeper *self, const char *path) {
+  QfsLockFile file;
+  struct stat st;
+  if (!qfs_lock_file_take(&file, path, is_left, NULL))
+    return errno == EWOULDBLOCK
+               ? g_strdup_printf("process %d has made another store there", file.holder)
+               : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
+  if (!qfs_lock_file_sign(&file) || fstat(file.fd, &st) != 0) {
+    const int code = errno;
+    close(file.fd);
+    return g_strdup_printf("cannot write %s: %s", path, g_strerror(code));
+  }
+  self->device = st.st_dev;
+  self->inode = st.st_ino;
+  g_mutex_lock(&self->lock);
+  const int former = self->own_lock;
+  self->own_lock = file.fd;
+  g_mutex_unlock(&self->lock);
+  if (former >= 0)
+    close(former);
+  return NULL;
+}
+
+static gboolean write_conf(QfsStoreKeeper *self, GError **error) {
+  QfsStoreConf conf = {0};
+  g_mutex_lock(&self->lock);
+  g_autofree char *text = g_strdup(self->conf);
+  g_mutex_unlock(&self->lock);
+  const gboolean ok = qfs_store_conf_from_text(self->dir, text, &conf, error) &&
+                      qfs_store_conf_write(self->dir, &conf, error);
+  qfs_store_conf_clear(&conf);
+  return ok;
+}
+
+/* Why files are missing; NULL: none is, or not any more. */
+static char *look(QfsStoreKeeper *self) {
+  g_autofree char *conf = g_build_filename(self->dir, "store.conf", NULL),
+                  *lock = g_build_filename(self->dir, "lock", NULL);
+  const gboolean is_locked = has_lock(self, lock);
+  struct stat st;
+  if (is_locked && lstat(conf, &st) == 0)
+    return NULL;
+  if (!g_file_test(self->dir, G_FILE_TEST_IS_DIR))
+    return g_strdup_printf("directory %s is missing", self->dir);
+  char *fault = is_locked ? NULL : take_lock(self, lock);
+  g_autoptr(GError) error = NULL;
+  if (fault == NULL && !write_conf(self, &error))
+    fault = g_strdup(error->message);
+  if (fault == NULL)
+    g_message("store %s: its files were gone, and are written again", self->dir);
+  return fault;
+}
+
+static void tell(QfsStoreKeeper *self, char *fault) {
+  g_mutex_lock(&self->lock);
+  const gboolean is_new = fault != NULL && g_strcmp0(fault, self->fault) != 0;
+  g_free(self->fault);
+  self->fault = fault;
+  g_mutex_unlock(&self->lock);
+  if (is_new)
+    g_warning("the store's own files are gone: %s", fault);
+}
+
+static gboolean sleep_until_due(QfsStoreKeeper *self) {
+  const gint64 until_us = g_get_monotonic_time() + LOOK_MS * 1000;
+  g_mutex_lock(&self->lock);
+  while (!self->quit && g_cond_wait_until(&self->wake, &self->lock, until_us))
+    ;
+  const gboolean quit = self->quit;
+  g_mutex_unlock(&self->lock);
+  return !quit;
+}
+
+static gpointer run(gpointer data) {
+  QfsStoreKeeper *self = data;
+  while (sleep_until_due(self))
+    tell(self, look(self));
+  qfs_ended_tell(&self->ended);
+  return NULL;
+}
+
+QfsStoreKeeper *qfs_store_keeper_new(const char *dir, int lock_fd, const QfsStoreConf *conf) {
+  QfsStoreKeeper *self = g_new0(QfsStoreKeeper, 1);
+  struct stat st = {0};
+  fstat(lock_fd, &st);
+  self->dir = g_strdup(dir);
+  self->own_lock = -1;
+  self->device = st.st_dev;
+  self->inode = st.st_ino;
+  qfs_ended_init(&self->ended);
+  g_mutex_init(&self->lock);
+  g_cond_init(&self->wake);
+  qfs_store_keeper_set_conf(self, conf);
+  self->thread = g_thread_new("qfs-keeper", run, self);
+  return self;
+}
+
+void qfs_store_keeper_set_conf(QfsStoreKeeper *self, const QfsStoreConf *conf) {
+  char *text = qfs_store_conf_to_text(self->dir, conf);
+  g_mutex_lock(&self->lock);
+  g_free(self->conf);
+  self->conf = text;
+  g_mutex_unlock(&self->lock);
+}
+
+char *qfs_store_keeper_fault(QfsStoreKeeper *self) {
+  g_mutex_lock(&self->lock);
+  char *fault = g_strdup(self->fault);
+  g_mutex_unlock(&self->lock);
+  return fault;
+}
+
+void qfs_store_keeper_free(QfsStoreKeeper *self) {
+  if (self == NULL)
+    return;
+  g_mutex_lock(&self->lock);
+  self->quit = TRUE;
+  const int fd = self->own_lock;
+  self->own_lock = -1;
+  g_mutex_unlock(&self->lock);
+  g_cond_signal(&self->wake);
+  const gboolean has_ended =
+      qfs_ended_wait(&self->ended, g_get_monotonic_time() + STOP_PATIENCE_US);
+  if (fd >= 0)
+    close(fd);
+  if (!has_ended) /* it will use all this when the disk answers */
+    return;
+  g_thread_join(self->thread);
+  if (self->own_lock >= 0) /* taken in the last moment */
+    close(self->own_lock);
+  qfs_ended_clear(&self->ended);
+  g_mutex_clear(&self->lock);
+  g_cond_clear(&self->wake);
+  g_free(self->conf);
+  g_free(self->fault);
+  g_free(self->dir);
+  g_free(self);
+}

@@ -1,0 +1,202 @@
+/* store_recovery.c - see store_recovery.h. */
+#include "cluster/replicas/runtime/store_recovery.h"
+
+#include "storage/label.h"
+#include "storage/replica.h"
+
+#include <string.h>
+
+char *qfs_usual_node_dir(const char *dir, guint node) {
+  g_autofree char *name = g_strdup_printf("node-%u", node);
+  return g_build_filename(dir, name, NULL);
+}
+
+gboolean qfs_holds_replica(const char *node_dir) {
+  g_autofree char *path = g_build_filename(node_dir, "replica.db", NULL);
+  return g_file_test(path, G_FILE_TEST_EXISTS);
+}
+
+/* ---- where the nodes are ---- */
+
+typedef struct {
+  char *at[QFS_NODES_MAX];      /* NULL: in its usual place */
+  char *refused[QFS_NODES_MAX]; /* where a copy of the store must not look by itself (store.h D4) */
+  gboolean read[QFS_NODES_MAX]; /* its copy of store.conf is known */
+  guint nodes, replicas;        /* as told last; 0: by nobody */
+  char *moved_from;             /* NULL: the store was here */
+} Places;
+
+static void places_clear(Places *places) {
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    g_free(places->at[i]);
+    g_free(places->refused[i]);
+  }
+  g_free(places->moved_from);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Places, places_clear)
+
+static char *place_of(const Places *places, const char *dir, guint i) {
+  return places->at[i] != NULL ? g_strdup(places->at[i]) : qfs_usual_node_dir(dir, i + 1);
+}
+
+/* The copy may be old: by now another store's node may be there. */
+static gboolean may_be_there(const QfsStoreConf *copy, guint i) {
+  QfsReplicaLabel label;
+  return !qfs_holds_replica(copy->node_dirs[i]) ||
+         (qfs_replica_label(copy->node_dirs[i], "replica.db", &label) && label.node == i + 1 &&
+          (*label.store == '\0' || strcmp(label.store, copy->uuid) == 0));
+}
+
+static gboolean is_below(const char *path, const char *dir) {
+  const gsize len = strlen(dir);
+  return strncmp(path, dir, len) == 0 && path[len] == '/';
+}
+
+static void take_copy(Places *places, const char *dir, const QfsStoreConf *copy) {
+  places->nodes = copy->nodes;
+  places->replicas = copy->replicas;
+  if (copy->is_moved && places->moved_from == NULL)
+    places->moved_from = g_strdup(copy->directory);
+  for (guint i = 0; i < copy->places; i++) {
+    g_autofree char *known = place_of(places, dir, i);
+    const char *told = copy->node_dirs[i];
+    if (told == NULL || strcmp(told, known) == 0 || qfs_holds_replica(known) ||
+        !may_be_there(copy, i))
+      continue;
+    char **place = copy->is_moved && !is_below(told, dir) ? &places->refused[i] : &places->at[i];
+    if (*place != NULL && !qfs_holds_replica(told))
+      continue;
+    g_free(*place);
+    *place = g_strdup(told);
+  }
+}
+
+static void find_places(Places *places, const char *dir, char *const *named) {
+  for (guint i = 0; named != NULL && i < QFS_NODES_MAX; i++)
+    places->at[i] = named[i] != NULL ? g_canonicalize_filename(named[i], NULL) : NULL;
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    g_autofree char *place = place_of(places, dir, i);
+    QfsStoreConf copy = {0};
+    if (places->read[i] || !qfs_holds_replica(place))
+      continue;
+    places->read[i] = TRUE;
+    if (!qfs_store_conf_read_copy(dir, place, &copy))
+      continue;
+    take_copy(places, dir, &copy);
+    qfs_store_conf_clear(&copy);
+    i = G_MAXUINT; /* it may have led to nodes that were passed */
+  }
+}
+
+/* ---- what the store is ---- */
+
+typedef struct {
+  guint found, agreeing, places;
+  QfsView *view; /* of the greatest epoch; NULL: no replica has one */
+} Survey;
+
+static void survey_one(Survey *survey, const char *node_dir, guint node) {
+  if (!qfs_holds_replica(node_dir))
+    return;
+  survey->found++;
+  survey->places = MAX(survey->places, node);
+  g_autoptr(QfsReplica) replica = qfs_sqlite_replica_open(node_dir, node, FALSE, FALSE, NULL);
+  g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
+  if (replica == NULL || !replica->ops->meta_load(replica, meta, NULL) || !meta->has_view)
+    return;
+  if (survey->view != NULL && strcmp(survey->view->store, meta->view.store) == 0)
+    survey->agreeing++;
+  else
+    survey->agreeing = 1;
+  if (survey->view == NULL || meta->view.epoch > survey->view->epoch) {
+    g_free(survey->view);
+    survey->view = g_memdup2(&meta->view, sizeof meta->view);
+  }
+}
+
+/* As -o takes them. */
+static char *name_missing(const Places *places) {
+  GString *out = g_string_new(NULL);
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    const char *place = places->refused[i] != NULL ? places->refused[i] : places->at[i];
+    if (place != NULL && (places->refused[i] != NULL || !qfs_holds_replica(place)))
+      g_string_append_printf(out, "%snode%u=%s", out->len > 0 ? "," : "", i + 1, place);
+  }
+  if (out->len == 0)
+    g_string_append(out, "node1=DIR,node2=DIR");
+  return g_string_free(out, FALSE);
+}
+
+gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *out,
+                             gboolean *out_found, GError **error) {
+  g_auto(Places) places = {0};
+  Survey survey = {0};
+  find_places(&places, dir, named);
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    g_autofree char *place = place_of(&places, dir, i);
+    survey_one(&survey, place, i + 1);
+  }
+  g_autofree QfsView *view = survey.view;
+  *out_found = survey.found > 0;
+  if (survey.found == 0)
+    return TRUE;
+  /* With a copy of store.conf a few nodes are as good as they are with the file itself. */
+  const gboolean is_known = places.nodes != 0 && places.moved_from == NULL;
+  if (view == NULL || (!is_known && survey.agreeing < view->nodes / 2 + 1)) {
+    g_autofree char *missing = name_missing(&places);
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
+                "store %s has no store.conf, and only %u of its %u nodes %s found, which do not "
+                "tell what it was: mount the disks "
+                "of the others, or name their directories, as in '-o %s'",
+                dir, survey.agreeing, view != NULL ? view->nodes : MAX(places.nodes, survey.places),
+                survey.agreeing == 1 ? "is" : "are", missing);
+    return FALSE;
+  }
+  *out = (QfsStoreConf){
+      .nodes = view->nodes, .replicas = view->replicas, .places = MAX(view->nodes, survey.places)};
+  g_strlcpy(out->uuid, view->store, sizeof out->uuid);
+  out->is_moved = places.moved_from != NULL;
+  out->directory = g_steal_pointer(&places.moved_from);
+  for (guint i = 0; i < out->places; i++)
+    out->node_dirs[i] = g_steal_pointer(&places.at[i]);
+  return TRUE;
+}
+
+gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nodes,
+                         guint *out_replicas) {
+  QfsStoreConf conf = {0};
+  gboolean found = FALSE;
+  if (!qfs_store_conf_read(dir, &conf, &found, NULL))
+    return FALSE;
+  if (!found) {
+    g_auto(Places) places = {0};
+    find_places(&places, dir, node_dirs);
+    conf.nodes = places.nodes;
+    conf.replicas = places.replicas;
+  }
+  if (conf.nodes == 0)
+    return FALSE;
+  *out_nodes = conf.nodes;
+  *out_replicas = conf.replicas;
+  qfs_store_conf_clear(&conf);
+  return TRUE;
+}
+
+/* ---- a node of another store ---- */
+
+char *qfs_store_lost_advice(const char *dir, const char *node_dir) {
+  QfsStoreConf copy = {0};
+  if (!qfs_store_conf_read_copy(dir, node_dir, &copy) || copy.directory == NULL) {
+    qfs_store_conf_clear(&copy);
+    return g_strdup("name the directory of that store, or a new one, by store=DIR");
+  }
+  /* The present store was made when that one's directory was lost. */
+  g_autofree char *there = g_steal_pointer(&copy.directory);
+  const gboolean is_here = !copy.is_moved;
+  qfs_store_conf_clear(&copy);
+  if (is_here)
+    return g_strdup_printf(
+        "that one was in %s before this one; 'mv %s %s.new', then mount as now, brings it back",
+        there, there, there);
+  return g_strdup_printf("that one is mounted by '-o store=%s'", there);
+}

@@ -1,0 +1,135 @@
+/* channel.c - see channel.h. */
+#include "fs/cli/copy/channel.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#define FIRST_READ 8192 /* most answers fit; the kernel pins all pages that a read offers */
+
+G_DEFINE_QUARK(qfs_copy_error, qfs_copy_error)
+
+struct CopyChannel {
+  int fd;
+  gboolean is_target;
+};
+
+static const char *explain(int code) {
+  switch (code) {
+  case EACCES:
+    return "only root and the user who mounted it may copy";
+  case EPROTO:
+    return "its daemon is of another version; unmount it, and mount it again";
+  case ESTALE:
+    return "the file keeps changing";
+  case ENOTCONN:
+  case ECONNABORTED:
+  case ECANCELED: /* over io_uring */
+    return "its daemon is gone";
+  case EHOSTDOWN:
+    return "too few of its nodes, or of etcd's members, are up";
+  case EFBIG:
+    return "File too large: without chunks= a store in etcd takes files of 8 MiB at most";
+  default:
+    return g_strerror(code);
+  }
+}
+
+static gpointer fail(gboolean is_target, int code, GError **error) {
+  g_set_error(error, QFS_COPY_ERROR, code, "%s: %s", is_target ? "target" : "source",
+              explain(code));
+  return NULL;
+}
+
+CopyChannel *copy_channel_open(const char *mountpoint, gboolean is_target, GError **error) {
+  g_autofree char *path = g_build_filename(mountpoint, ".quorumfs", "copy", NULL);
+  const CopyChannel channel = {open(path, (is_target ? O_RDWR : O_RDONLY) | O_CLOEXEC | O_NOFOLLOW),
+                               is_target};
+  if (channel.fd < 0)
+    return fail(is_target, errno == ENOENT ? EPROTO : errno, error);
+  return g_memdup2(&channel, sizeof channel);
+}
+
+void copy_channel_close(CopyChannel *channel) {
+  if (channel != NULL)
+    close(channel->fd);
+  g_free(channel);
+}
+
+/* These return 0 or an errno. */
+
+static int send_by_ioctl(int fd, const guint8 *bytes, gsize len) {
+  QfsCopyAsk ask = {.len = (guint32)len};
+  if (len > sizeof ask.bytes)
+    return ENAMETOOLONG;
+  memcpy(ask.bytes, bytes, len);
+  return ioctl(fd, QFS_IOCTL_COPY_ASK, &ask) == 0 ? 0 : errno;
+}
+
+static int send_by_write(int fd, const guint8 *bytes, gsize len) {
+  for (gsize done = 0; done < len;) {
+    const ssize_t put = pwrite(fd, bytes + done, len - done, 0);
+    if (put <= 0)
+      return put < 0 ? errno : EPROTO;
+    done += (gsize)put;
+  }
+  return 0;
+}
+
+static int receive(int fd, QfsCopyMessage **out) {
+  g_autofree guint8 *buffer = NULL;
+  gsize len = 0;
+  for (gsize size = 0; len == size;) {
+    size += size == 0 ? FIRST_READ : QFS_COPY_PIECE;
+    buffer = g_realloc(buffer, size);
+    const ssize_t got = pread(fd, buffer + len, size - len, (off_t)len);
+    if (got < 0)
+      return errno;
+    len += (gsize)got;
+  }
+  g_autoptr(GBytes) bytes = g_bytes_new_take(g_steal_pointer(&buffer), len);
+  *out = qfs_copy_message_decode(bytes);
+  return *out != NULL ? (int)(*out)->error : EPROTO;
+}
+
+static gboolean has_its_shape(const QfsCopyMessage *request, const QfsCopyMessage *answer) {
+  switch (request->verb) {
+  case QFS_COPY_LIST:
+    return !answer->flag || answer->records->len > 0;
+  case QFS_COPY_READ:
+    return g_bytes_get_size(answer->data) == request->length;
+  case QFS_COPY_SEEK:
+    return answer->offset >= request->offset;
+  case QFS_COPY_STAGE:
+  case QFS_COPY_SYNC:
+    return TRUE;
+  default:
+    return answer->records->len == 1;
+  }
+}
+
+QfsCopyMessage *copy_channel_call(CopyChannel *channel, QfsCopyMessage request, GError **error) {
+  g_autoptr(GBytes) bytes = qfs_copy_message_encode(&request);
+  g_autoptr(QfsCopyMessage) answer = NULL;
+  int code = (channel->is_target ? send_by_write : send_by_ioctl)(
+      channel->fd, g_bytes_get_data(bytes, NULL), g_bytes_get_size(bytes));
+  if (code == 0)
+    code = receive(channel->fd, &answer);
+  if (code == 0 && !has_its_shape(&request, answer))
+    code = EPROTO;
+  return code == 0 ? g_steal_pointer(&answer) : fail(channel->is_target, code, error);
+}
+
+gboolean copy_channel_get(CopyChannel *channel, QfsCopyVerb verb, const char *key, QfsRecord **out,
+                          GError **error) {
+  g_autoptr(GError) failure = NULL;
+  g_autoptr(QfsCopyMessage) answer =
+      copy_channel_call(channel, (QfsCopyMessage){.verb = verb, .key = (char *)key}, &failure);
+  if (answer == NULL && failure->code != ENOENT) {
+    g_propagate_error(error, g_steal_pointer(&failure));
+    return FALSE;
+  }
+  *out = answer != NULL ? qfs_record_ref(answer->records->pdata[0]) : NULL;
+  return TRUE;
+}

@@ -1,0 +1,139 @@
+/* command.c - quorumfs copy: arguments, progress and the summary. fs/copy does the work. */
+#include "fs/cli/copy/copy.h"
+#include "fs/cli/copy/endpoint.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+static char *size_text(const QfsCopyCounts *counts) {
+  g_autofree char *size = g_format_size_full(counts->of[QFS_COPY_BYTES], G_FORMAT_SIZE_IEC_UNITS);
+  return g_str_to_ascii(size, "C"); /* GLib's has a no-break space */
+}
+
+static void draw_progress(const QfsCopyCounts *counts) {
+  g_autofree char *size = size_text(counts);
+  g_printerr("\rcopy: %" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " skipped\033[K",
+             counts->of[QFS_COPY_COPIED] + counts->of[QFS_COPY_TOMBSTONES], size,
+             counts->of[QFS_COPY_UNCHANGED] + counts->of[QFS_COPY_SUPERSEDED]);
+}
+
+static void erase_progress(void) {
+  if (isatty(STDERR_FILENO))
+    g_printerr("\r\033[K");
+}
+
+static void tell_failure(const char *path, const GError *error) {
+  erase_progress();
+  cli_fail(cli_code(error->code), "copy: %s%s%s", path, *path != '\0' ? ": " : "", error->message);
+}
+
+static void tell_left_out(const char *path) {
+  erase_progress();
+  cli_error("copy: %s: left out: the target has deleted it later", path);
+}
+
+static char *summary_json(const QfsCopyCounts *counts) {
+  static const char *const names[QFS_COPY_COUNTS] = {
+      [QFS_COPY_COPIED] = "copied",       [QFS_COPY_TOMBSTONES] = "deleted",
+      [QFS_COPY_UNCHANGED] = "unchanged", [QFS_COPY_SUPERSEDED] = "superseded",
+      [QFS_COPY_FAILED] = "failed",       [QFS_COPY_BYTES] = "bytes",
+  };
+  GString *line = g_string_new("{\"command\": \"copy\"");
+  for (guint i = 0; i < QFS_COPY_COUNTS; i++)
+    g_string_append_printf(line, ", \"%s\": %" G_GUINT64_FORMAT, names[i], counts->of[i]);
+  return g_string_free(g_string_append(line, "}\n"), FALSE);
+}
+
+static char *summary_text(const QfsCopyCounts *counts) {
+  const guint64 *n = counts->of;
+  g_autofree char *size = size_text(counts);
+  return g_strdup_printf("%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletions, "
+                         "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT
+                         " newer at the target, "
+                         "%" G_GUINT64_FORMAT " failed\n",
+                         n[QFS_COPY_COPIED], size, n[QFS_COPY_TOMBSTONES], n[QFS_COPY_UNCHANGED],
+                         n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
+}
+
+static gboolean is_same(const char *a, const char *b) {
+  struct stat first, second;
+  return g_str_equal(a, b) || (stat(a, &first) == 0 && stat(b, &second) == 0 &&
+                               first.st_dev == second.st_dev && first.st_ino == second.st_ino);
+}
+
+/* The copy would copy itself for ever. */
+static gboolean lies_in(const CopySide *target, const CopySide *source) {
+  if (target->store == NULL || source->mountpoint == NULL)
+    return FALSE;
+  g_autofree char *real = qfs_mountpoint_resolve(target->store);
+  g_autoptr(QfsMount) mount = cli_mount_of(real);
+  return mount != NULL && is_same(mount->path, source->mountpoint);
+}
+
+static int prepare(CopySide *source, CopySide *target, char **arguments) {
+  int status = copy_side_examine(source, arguments[0]);
+  if (status == CLI_OK)
+    status = copy_side_examine(target, arguments[1]);
+  if (status == CLI_OK && is_same(arguments[0], arguments[1])) {
+    cli_fail(CLI_CODE_USAGE, "copy: source and target are the same store");
+    return CLI_USAGE;
+  }
+  if (status == CLI_OK && lies_in(target, source)) {
+    cli_fail(CLI_CODE_USAGE, "copy: %s lies in the source", target->store);
+    return CLI_USAGE;
+  }
+  if (status == CLI_OK)
+    status = copy_side_mount(source);
+  return status == CLI_OK ? copy_side_mount(target) : status;
+}
+
+static int run(char **arguments, gboolean json, gboolean quiet) {
+  g_auto(CopySide) source = {.is_target = FALSE}, target = {.is_target = TRUE};
+  const int status = prepare(&source, &target, arguments);
+  if (status != CLI_OK)
+    return status;
+  const QfsCopyConfig config = {.source = source.mountpoint,
+                                .target = target.mountpoint,
+                                .progress = !quiet && isatty(STDERR_FILENO) ? draw_progress : NULL,
+                                .failed = tell_failure,
+                                .left_out = quiet || json ? NULL : tell_left_out};
+  QfsCopyCounts counts;
+  const gboolean is_through = qfs_copy(&config, &counts);
+  erase_progress();
+  if (!is_through)
+    return CLI_FAILED;
+  g_autofree char *summary = json ? summary_json(&counts) : summary_text(&counts);
+  return (quiet || cli_print(summary)) && counts.of[QFS_COPY_FAILED] == 0 ? CLI_OK : CLI_FAILED;
+}
+
+int cli_copy(int argc, char **argv) {
+  gboolean json = FALSE, quiet = FALSE;
+  const GOptionEntry entries[] = {
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print nothing but errors", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "SOURCE TARGET",
+      .summary = "Copies a whole store into another: files, directories, links, attributes,\n"
+                 "timestamps and deletions. Of two versions of a name the newer one stays, so a\n"
+                 "newer deletion removes a file at TARGET. Run it again to resume, or to copy\n"
+                 "what has changed.",
+      .description =
+          "SOURCE and TARGET are each one of:\n"
+          "  MOUNTPOINT    of a mounted store; for root and the user who mounted it\n"
+          "  DIRECTORY     of a store that is not mounted\n"
+          "  OPTIONS       as for 'quorumfs mount -o', such as engine=etcd,endpoints=URL\n"
+          "                or store=DIR; a TARGET that does not exist is made\n"
+          "\n"
+          "A file that TARGET has deleted later is left out, and named on standard error.\n"
+          "\n"
+          "Exit status: 0 TARGET has the newer version of every name, on stable storage,\n"
+          "1 not, 2 wrong usage.",
+      .min = 2,
+      .max = 2,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  return arguments != NULL ? run(arguments, json, quiet) : status;
+}

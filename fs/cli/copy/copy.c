@@ -1,0 +1,52 @@
+/* copy.c - see copy.h: the phases of a copy. */
+#include "fs/cli/copy/copy_private.h"
+
+static gint deepest_first(gconstpointer a, gconstpointer b) {
+  return (gint)(*(CopyEntry *const *)b)->depth - (gint)(*(CopyEntry *const *)a)->depth;
+}
+
+/* One level of the tree after the other. */
+static void run_bottom_up(Copy *copy, CopyLater later, CopyTask task) {
+  GPtrArray *entries = copy->later[later];
+  g_ptr_array_sort(entries, deepest_first);
+  for (guint i = 0; i < entries->len; i++) {
+    copy_push(copy, task, entries->pdata[i]);
+    if (i + 1 == entries->len || deepest_first(&entries->pdata[i], &entries->pdata[i + 1]) != 0)
+      copy_wait(copy);
+  }
+}
+
+static gboolean sync_target(CopyWorker *worker, CopyEntry *unused, GError **error) {
+  g_autoptr(QfsCopyMessage) answer =
+      copy_channel_call(worker->target, (QfsCopyMessage){.verb = QFS_COPY_SYNC}, error);
+  return answer != NULL;
+}
+
+static void run_once(Copy *copy, CopyTask task) {
+  copy_push(copy, task, NULL);
+  copy_wait(copy);
+}
+
+gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts) {
+  g_autoptr(GError) error = NULL;
+  Copy *copy = copy_new(config, &error);
+  if (copy == NULL) {
+    config->failed("", error);
+    return FALSE;
+  }
+  run_once(copy, copy_root);
+  run_bottom_up(copy, COPY_LATER_REMOVE, copy_remove_directory);
+  run_bottom_up(copy, COPY_LATER_LINK, copy_free_name);
+  copy_push_links(copy, copy->later[COPY_LATER_LINK]);
+  copy_wait(copy);
+  run_once(copy, sync_target);
+  /* A raised floor tells later runs that all below it is done. That has to be true and stable. */
+  if (copy->counts.of[QFS_COPY_FAILED] == 0) {
+    run_bottom_up(copy, COPY_LATER_FLOOR, copy_raise_floor);
+    run_once(copy, sync_target);
+  }
+  const gboolean is_through = !copy->is_stopped;
+  *out_counts = copy->counts;
+  copy_free(copy);
+  return is_through;
+}

@@ -1,0 +1,96 @@
+/* endpoint.c - see endpoint.h. */
+#include "fs/cli/copy/endpoint.h"
+
+#include "fs/cli/copy/channel.h"
+#include "fs/daemon/ephemeral.h"
+#include "fs/daemon/remount.h"
+
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static int examine_options(CopySide *side, const char *list) {
+  g_autoptr(QfsOptions) options = qfs_options_new();
+  g_autoptr(GError) error = NULL;
+  if (!qfs_options_add(options, list, &error) || !qfs_options_finish(options, &error)) {
+    cli_fail(CLI_CODE_USAGE, "copy: %s", error->message);
+    return CLI_USAGE;
+  }
+  if (options->ephemeral) {
+    cli_fail(CLI_CODE_USAGE, "copy: option ephemeral: the store would be gone after the copy");
+    return CLI_USAGE;
+  }
+  g_autofree char *limits =
+      options->engine.store != NULL ? qfs_remount_limits(options->engine.store) : g_strdup("");
+  side->store = g_strdup(options->engine.store);
+  side->options = g_strconcat(limits, ",", list, NULL);
+  return CLI_OK;
+}
+
+static int examine_mount(CopySide *side, const char *path) {
+  g_autofree char *key = NULL;
+  if (!cli_find_mount(path, TRUE, &side->mountpoint, &key))
+    return CLI_FAILED;
+  if (*key != '\0') {
+    cli_fail(CLI_CODE_USAGE, "copy: %s: only whole stores are copied; name the mountpoint, %s",
+             path, side->mountpoint);
+    return CLI_USAGE;
+  }
+  g_autoptr(GError) error = NULL;
+  g_autoptr(CopyChannel) channel = copy_channel_open(side->mountpoint, side->is_target, &error);
+  if (channel != NULL)
+    return CLI_OK;
+  cli_fail(cli_code(error->code), "copy: %s", error->message);
+  return CLI_FAILED;
+}
+
+int copy_side_examine(CopySide *side, const char *argument) {
+  guint nodes, replicas;
+  if (g_regex_match_simple("^[\\w,]+=", argument, G_REGEX_RAW, 0))
+    return examine_options(side, argument);
+  if (*argument == '\0') {
+    cli_fail(CLI_CODE_USAGE, "copy: the path is empty; see 'quorumfs copy --help'");
+    return CLI_USAGE;
+  }
+  if (cli_is_stopped(argument))
+    return CLI_FAILED;
+  g_autofree char *real = qfs_mountpoint_resolve(argument),
+                  *store = qfs_options_escape("store=", argument);
+  g_autoptr(QfsMount) mount = cli_mount_of(real);
+  if (mount != NULL)
+    return examine_mount(side, real);
+  if (qfs_store_probe(real, NULL, &nodes, &replicas))
+    return examine_options(side, store);
+  /* It may be a mountpoint on which nothing is mounted now: no store is made there unasked. */
+  cli_fail(CLI_CODE_NOT_MOUNTED,
+           "copy: %s: neither a quorumfs mount nor a store that you may read%s%s", argument,
+           side->is_target ? "; to make a new store there, write " : "",
+           side->is_target ? store : "");
+  return CLI_USAGE;
+}
+
+int copy_side_mount(CopySide *side) {
+  g_autoptr(GError) error = NULL;
+  if (side->options == NULL)
+    return CLI_OK;
+  side->temporary = qfs_temporary_make(&error);
+  if (side->temporary == NULL) {
+    cli_error("copy: %s", error->message);
+    return CLI_FAILED;
+  }
+  side->mountpoint = g_build_filename(side->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
+  return cli_mount_briefly(side->options, !side->is_target, side->mountpoint, &side->daemon);
+}
+
+void copy_side_clear(CopySide *side) {
+  if (side->daemon > 0) {
+    kill(side->daemon, SIGTERM);
+    waitpid(side->daemon, NULL, 0);
+  }
+  if (side->temporary != NULL)
+    qfs_temporary_remove_mountpoint(side->temporary);
+  g_free(side->options);
+  g_free(side->store);
+  g_free(side->mountpoint);
+  g_free(side->temporary);
+}

@@ -1,0 +1,83 @@
+/* entry.c - one name on both sides, and whose version wins. */
+#include "fs/cli/copy/copy_private.h"
+
+CopyEntry *copy_entry_new(CopyEntry *parent, const QfsRecord *source, const QfsRecord *target) {
+  CopyEntry *entry = g_new0(CopyEntry, 1);
+  g_atomic_ref_count_init(&entry->refs);
+  entry->parent = copy_entry_ref(parent);
+  entry->depth = parent != NULL ? parent->depth + 1 : 0;
+  entry->key =
+      parent != NULL ? qfs_key_in(parent->target->number, qfs_key_name(source->key)) : g_strdup("");
+  entry->source = qfs_record_ref(source);
+  copy_entry_saw(entry, target);
+  return entry;
+}
+
+CopyEntry *copy_entry_ref(CopyEntry *entry) {
+  if (entry != NULL)
+    g_atomic_ref_count_inc(&entry->refs);
+  return entry;
+}
+
+/* Without recursion: a tree may be of any depth. */
+void copy_entry_unref(CopyEntry *entry) {
+  while (entry != NULL && g_atomic_ref_count_dec(&entry->refs)) {
+    CopyEntry *parent = entry->parent;
+    g_free(entry->key);
+    g_free(entry->after);
+    qfs_record_unref(entry->source);
+    qfs_record_unref(entry->target);
+    g_free(entry);
+    entry = parent;
+  }
+}
+
+/* Without the bytes: all hard links stay in memory until the end. */
+void copy_entry_saw(CopyEntry *entry, const QfsRecord *target) {
+  g_clear_pointer(&entry->target, qfs_record_unref);
+  if (target == NULL)
+    return;
+  entry->target = qfs_record_copy(target);
+  g_bytes_unref(entry->target->tail);
+  entry->target->tail = qfs_bytes_none();
+}
+
+char *copy_entry_path(const CopyEntry *entry) {
+  g_autofree const char **names = g_new0(const char *, entry->depth + 1);
+  for (; entry->parent != NULL; entry = entry->parent)
+    names[entry->depth - 1] = qfs_key_name(entry->source->key);
+  return g_strjoinv("/", (char **)names);
+}
+
+gboolean copy_is_outdated(const CopyEntry *dir, const QfsRecord *target) {
+  return dir->source_floor > dir->target_floor && target->timestamp < dir->source_floor;
+}
+
+static gboolean is_there(const CopyEntry *entry, const QfsRecord *source) {
+  const QfsRecord *target = entry->target;
+  const gboolean digest_is_floor = qfs_is_directory(source) || !qfs_record_exists(source);
+  return target != NULL && source->timestamp == target->timestamp && source->kind == target->kind &&
+         (digest_is_floor || source->digest == target->digest);
+}
+
+QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source) {
+  const CopyEntry *dir = entry->parent;
+  if (is_there(entry, source) ||
+      (dir->target_floor > dir->source_floor && source->timestamp <= dir->target_floor))
+    return NULL;
+  const gboolean is_newer = qfs_import_order(source, entry->target) > 0;
+  if (!is_newer && !copy_is_outdated(dir, entry->target))
+    return NULL;
+  QfsRecord *version = qfs_record_copy(source);
+  if (!is_newer) /* it came here when its directory was moved, and a timestamp cannot go back */
+    version->timestamp = dir->source_floor;
+  return version;
+}
+
+QfsCopyCount copy_entry_why_not(const CopyEntry *entry, const QfsRecord *source) {
+  const QfsRecord *target = entry->target;
+  const gboolean was_moved_here = qfs_is_same_file(source, target) &&
+                                  source->attr.ctime_ns == target->attr.ctime_ns &&
+                                  target->timestamp == entry->parent->source_floor;
+  return is_there(entry, source) || was_moved_here ? QFS_COPY_UNCHANGED : QFS_COPY_SUPERSEDED;
+}

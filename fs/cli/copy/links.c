@@ -1,0 +1,94 @@
+/* links.c - a file with several names is copied under one of them, and gets the others then.
+ *
+ * A hard link counts as being as new as its file. So a file is updated at the target only when it
+ * has lost the names there that it has lost at the source: afterwards they would look newer.
+ */
+#include "fs/cli/copy/copy_private.h"
+
+static gboolean is_hard_link(const CopyEntry *entry) {
+  return qfs_key_is_in(entry->target->key, QFS_LINK_DIR);
+}
+
+gboolean copy_free_name(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  if (entry->target == NULL || !is_hard_link(entry) ||
+      entry->target->attr.btime_ns == entry->source->attr.btime_ns)
+    return TRUE;
+  g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
+  return version == NULL || version->timestamp == entry->target->timestamp ||
+         copy_make_way(worker, entry, version, error);
+}
+
+/* *out NULL: the file has lost a name since the listing. It is left to the next run. */
+static gboolean get_file(CopyWorker *worker, const CopyEntry *names, QfsRecord **out,
+                         GError **error) {
+  g_autofree char *key = qfs_record_link_target(names->source);
+  if (!copy_channel_get(worker->source, QFS_COPY_GET, key, out, error))
+    return FALSE;
+  for (const CopyEntry *entry = names; entry != NULL && *out != NULL; entry = entry->next_link) {
+    g_autoptr(QfsRecord) now = NULL;
+    if (!copy_channel_get(worker->source, QFS_COPY_LOOK, entry->source->key, &now, error))
+      return FALSE;
+    if (now == NULL || now->number != (*out)->number)
+      g_clear_pointer(out, qfs_record_unref);
+  }
+  return TRUE;
+}
+
+/* A name under which the target has the file from an earlier run; *out NULL: there is none. */
+static gboolean find_copied(CopyWorker *worker, CopyEntry *names, const QfsRecord *file,
+                            CopyEntry **out, GError **error) {
+  *out = NULL;
+  for (CopyEntry *entry = names; entry != NULL; entry = entry->next_link) {
+    if (!copy_follow_target(worker, entry, error))
+      return FALSE;
+    if (qfs_is_same_file(file, entry->target) && (*out == NULL || is_hard_link(entry)))
+      *out = entry;
+  }
+  return TRUE;
+}
+
+static gboolean copy_names(CopyWorker *worker, CopyEntry *names, GError **error) {
+  g_autoptr(QfsRecord) file = NULL;
+  CopyEntry *first;
+  QfsCopyCount of_file = QFS_COPY_UNCHANGED;
+  QfsCopyCounts counts = {0};
+  if (!get_file(worker, names, &file, error))
+    return FALSE;
+  if (file == NULL)
+    return TRUE;
+  if (!find_copied(worker, names, file, &first, error) ||
+      (first != NULL && !copy_transfer(worker, first, file, &of_file, error)))
+    return FALSE;
+  if (first != NULL && !qfs_is_same_file(file, first->target))
+    first = NULL; /* somebody replaced it at the target just now */
+  for (CopyEntry *entry = names; entry != NULL; entry = entry->next_link) {
+    QfsCopyCount count = of_file;
+    if (first == NULL) {
+      if (!copy_transfer(worker, entry, file, &count, error))
+        return FALSE;
+      first = qfs_is_same_file(file, entry->target) ? entry : NULL;
+    } else if (entry->target == NULL || entry->target->number != first->target->number) {
+      if (!copy_link(worker, entry, first, file, &count, error))
+        return FALSE;
+    }
+    counts.of[count]++;
+    copy_tell_if_left_out(worker->copy, entry, count);
+  }
+  for (QfsCopyCount count = 0; count < QFS_COPY_COUNTS; count++)
+    copy_count(worker->copy, count, counts.of[count]);
+  return TRUE;
+}
+
+void copy_push_links(Copy *copy, GPtrArray *entries) {
+  g_autoptr(GHashTable) files = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (guint i = 0; i < entries->len; i++) {
+    CopyEntry *entry = entries->pdata[i];
+    entry->next_link = g_hash_table_lookup(files, &entry->source->number);
+    g_hash_table_insert(files, &entry->source->number, entry);
+  }
+  GHashTableIter iter;
+  gpointer names;
+  g_hash_table_iter_init(&iter, files);
+  while (g_hash_table_iter_next(&iter, NULL, &names))
+    copy_push(copy, copy_names, names);
+}

@@ -1,0 +1,11 @@
+program_sources += files(
+  'channel.c',
+  'command.c',
+  'copy.c',
+  'endpoint.c',
+  'entry.c',
+  'links.c',
+  'transfer.c',
+  'tree.c',
+  'workers.c',
+)

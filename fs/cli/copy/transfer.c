@@ -1,0 +1,203 @@
+/* transfer.c - one version goes to the target: first its bytes, unseen, then its record. */
+#include "fs/cli/copy/copy_private.h"
+
+#include <string.h>
+
+#define HOLE_MIN 4096 /* fewer zeros are not worth another request */
+
+/* ---- records ---- */
+
+static QfsCopyMessage *send_record(CopyWorker *worker, const CopyEntry *entry,
+                                   QfsCopyMessage request, QfsRecord *version, GError **error) {
+  g_autofree char *path = copy_entry_path(entry);
+  g_autoptr(GPtrArray) records = g_ptr_array_new();
+  g_ptr_array_add(records, version);
+  request.key = entry->key;
+  request.path = strlen(path) <= QFS_PATH_MAX ? path : NULL;
+  request.records = records;
+  return copy_channel_call(worker->target, request, error);
+}
+
+/* A version that wins needs the directories above it, even if the target deleted them later than
+ * the source changed them. Several workers may do this at once: they send the same. */
+static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GError **error) {
+  g_autoptr(GSList) deleted = NULL;
+  for (CopyEntry *dir = entry->parent; dir != NULL && g_atomic_int_get(&dir->is_deleted);
+       dir = dir->parent)
+    deleted = g_slist_prepend(deleted, dir);
+  for (const GSList *link = deleted; link != NULL; link = link->next) {
+    CopyEntry *dir = link->data;
+    g_autoptr(QfsRecord) version = qfs_record_copy(dir->source);
+    version->timestamp = MAX(version->timestamp, dir->target->timestamp + 1);
+    version->digest = dir->target->digest;
+    g_autoptr(QfsCopyMessage) answer =
+        send_record(worker, dir, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, error);
+    if (answer == NULL)
+      return FALSE;
+    g_atomic_int_set(&dir->is_deleted, FALSE);
+  }
+  return TRUE;
+}
+
+static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage request,
+                       QfsRecord *version, QfsCopyCount *out_count, GError **error) {
+  if (qfs_record_exists(version) && !revive_parents(worker, entry, error))
+    return FALSE;
+  g_autoptr(QfsCopyMessage) answer = send_record(worker, entry, request, version, error);
+  if (answer == NULL)
+    return FALSE;
+  copy_entry_saw(entry, answer->records->pdata[0]);
+  if (out_count != NULL)
+    *out_count = answer->flag                 ? copy_entry_why_not(entry, version)
+                 : qfs_record_exists(version) ? QFS_COPY_COPIED
+                                              : QFS_COPY_TOMBSTONES;
+  return TRUE;
+}
+
+gboolean copy_import(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
+                     QfsCopyCount *out_count, GError **error) {
+  return change(worker, entry, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, out_count,
+                error);
+}
+
+gboolean copy_make_way(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
+                       GError **error) {
+  g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone(entry->key, version->timestamp - 1);
+  return copy_import(worker, entry, tombstone, NULL, error);
+}
+
+gboolean copy_link(CopyWorker *worker, CopyEntry *entry, const CopyEntry *first,
+                   const QfsRecord *source, QfsCopyCount *out_count, GError **error) {
+  g_autoptr(QfsRecord) version = copy_entry_winner(entry, source);
+  *out_count = copy_entry_why_not(entry, source);
+  if (version == NULL)
+    return TRUE;
+  version->number = first->target->number;
+  return change(worker, entry, (QfsCopyMessage){.verb = QFS_COPY_LINK, .key2 = first->key}, version,
+                out_count, error);
+}
+
+gboolean copy_follow_target(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  g_autoptr(QfsRecord) file = NULL;
+  if (qfs_record_is_link(entry->target) &&
+      !copy_channel_get(worker->target, QFS_COPY_LOOK, entry->key, &file, error))
+    return FALSE;
+  if (file != NULL)
+    copy_entry_saw(entry, file);
+  return TRUE;
+}
+
+/* ---- bytes ---- */
+
+typedef struct {
+  CopyWorker *worker;
+  char *key;
+  const QfsRecord *value;
+  gboolean has_pieces;
+} Stream;
+
+static gboolean seek(const Stream *stream, guint64 from, gboolean hole, guint64 *out,
+                     GError **error) {
+  *out = hole ? stream->value->attr.size : from;
+  if (stream->value->attr.holes == 0 || from >= stream->value->attr.size)
+    return TRUE;
+  g_autoptr(QfsCopyMessage) answer = copy_channel_call(
+      stream->worker->source, (QfsCopyMessage){.verb = QFS_COPY_SEEK, .offset = from, .flag = hole},
+      error);
+  if (answer != NULL)
+    *out = answer->offset;
+  return answer != NULL;
+}
+
+static gboolean stage(Stream *stream, guint64 offset, GBytes *data, GError **error) {
+  CopyWorker *worker = stream->worker;
+  const QfsCopyMessage request = {.verb = QFS_COPY_STAGE,
+                                  .key = stream->key,
+                                  .offset = offset,
+                                  .data = data,
+                                  .flag = !stream->has_pieces};
+  g_autoptr(QfsCopyMessage) staged = copy_channel_call(worker->target, request, error);
+  if (staged == NULL)
+    return FALSE;
+  stream->has_pieces = TRUE;
+  copy_count(worker->copy, QFS_COPY_BYTES, g_bytes_get_size(data));
+  return TRUE;
+}
+
+static gsize trailing_zeros(const guint8 *bytes, gsize len) {
+  gsize n = 0;
+  while (n < len && bytes[len - 1 - n] == 0)
+    n++;
+  return n;
+}
+
+/* SEEK need not tell a hole at the end of a chunk. In a sparse value zeros there count as one. */
+static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **error) {
+  g_autoptr(QfsCopyMessage) read = copy_channel_call(
+      stream->worker->source,
+      (QfsCopyMessage){.verb = QFS_COPY_READ, .offset = offset, .length = len}, error);
+  if (read == NULL)
+    return FALSE;
+  const guint8 *bytes = g_bytes_get_data(read->data, NULL);
+  for (gsize from = 0, chunk = 0; chunk < len; chunk += QFS_CHUNK_SIZE) {
+    const gsize end = MIN(len, chunk + QFS_CHUNK_SIZE);
+    const gsize zeros =
+        stream->value->attr.holes > 0 ? trailing_zeros(bytes + chunk, end - chunk) : 0;
+    if (zeros < HOLE_MIN && end < len)
+      continue;
+    g_autoptr(GBytes) data = g_bytes_new_from_bytes(read->data, from, end - zeros - from);
+    if (g_bytes_get_size(data) > 0 && !stage(stream, offset + from, data, error))
+      return FALSE;
+    from = end;
+  }
+  return TRUE;
+}
+
+/* Every chunk that has data. */
+static gboolean stage_value(Stream *stream, GError **error) {
+  const guint64 size = stream->value->attr.size;
+  for (guint64 end = 0; end < size;) {
+    guint64 data, hole;
+    if (!seek(stream, end, FALSE, &data, error) || !seek(stream, data, TRUE, &hole, error))
+      return FALSE;
+    if (data >= size)
+      break;
+    const guint64 last = MAX(hole, data + 1) - 1;
+    end = MIN(size, last - last % QFS_CHUNK_SIZE + QFS_CHUNK_SIZE);
+    for (guint64 at = data - data % QFS_CHUNK_SIZE; at < end; at += QFS_COPY_PIECE)
+      if (!stage_piece(stream, at, MIN(end - at, QFS_COPY_PIECE), error))
+        return FALSE;
+  }
+  return TRUE;
+}
+
+static gboolean import_value(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
+                             QfsCopyCount *out_count, GError **error) {
+  Stream stream = {.worker = worker, .key = entry->key, .value = version};
+  if (version->tail_offset > 0 || g_bytes_get_size(version->tail) > QFS_INLINE_MAX) {
+    if (!stage_value(&stream, error))
+      return FALSE;
+    g_bytes_unref(version->tail);
+    version->tail = qfs_bytes_none();
+  }
+  copy_count(worker->copy, QFS_COPY_BYTES, g_bytes_get_size(version->tail));
+  const QfsCopyMessage request = {.verb = QFS_COPY_IMPORT, .flag = stream.has_pieces};
+  if (change(worker, entry, request, version, out_count, error))
+    return TRUE;
+  if ((*error)->code != EEXIST)
+    return FALSE;
+  g_clear_error(error); /* a hard link to an older file is in the way */
+  return copy_make_way(worker, entry, version, error) &&
+         change(worker, entry, request, version, out_count, error);
+}
+
+gboolean copy_transfer(CopyWorker *worker, CopyEntry *entry, const QfsRecord *source,
+                       QfsCopyCount *out_count, GError **error) {
+  g_autoptr(QfsRecord) version = copy_entry_winner(entry, source);
+  if (version == NULL || qfs_is_directory(entry->target)) {
+    *out_count = copy_entry_why_not(entry, source);
+    return TRUE;
+  }
+  return version->kind == QFS_KIND_VALUE ? import_value(worker, entry, version, out_count, error)
+                                         : copy_import(worker, entry, version, out_count, error);
+}

@@ -1,0 +1,214 @@
+/* tree.c - walks both trees side by side, a page at a time, also below deleted directories. */
+#include "fs/cli/copy/copy_private.h"
+
+#include <string.h>
+
+static gboolean copy_page(CopyWorker *worker, CopyEntry *dir, GError **error);
+
+/* ---- names ---- */
+
+static gboolean source_wins(const CopyEntry *entry) {
+  g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
+  return version != NULL;
+}
+
+static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  g_autoptr(QfsRecord) whole = NULL;
+  QfsCopyCount count;
+  if (qfs_record_is_link(entry->source)) {
+    copy_postpone(worker->copy, COPY_LATER_LINK, entry);
+    return TRUE;
+  }
+  if (entry->source->kind == QFS_KIND_VALUE && source_wins(entry)) { /* listings lack the bytes */
+    if (!copy_channel_get(worker->source, QFS_COPY_GET, entry->source->key, &whole, error))
+      return FALSE;
+    if (whole == NULL || qfs_is_directory(whole)) /* it was removed since the listing */
+      return TRUE;
+  }
+  if (!copy_transfer(worker, entry, whole != NULL ? whole : entry->source, &count, error))
+    return FALSE;
+  copy_count(worker->copy, count, 1);
+  copy_tell_if_left_out(worker->copy, entry, count);
+  return TRUE;
+}
+
+/* The target's tombstone stays. It needs a number, because the source has entries below it. */
+static gboolean number_tombstone(CopyWorker *worker, CopyEntry *entry, guint64 floor,
+                                 GError **error) {
+  const QfsRecord *target = entry->target;
+  g_autoptr(QfsRecord) tombstone =
+      qfs_record_new_tombstone(entry->key, target != NULL ? target->timestamp : 1);
+  tombstone->number = entry->source->number;
+  tombstone->digest = floor;
+  if (!qfs_record_exists(entry->source))
+    tombstone->attr.ctime_ns = entry->source->attr.ctime_ns;
+  return qfs_import_order(tombstone, target) <= 0 ||
+         copy_import(worker, entry, tombstone, NULL, error);
+}
+
+static void enter(CopyWorker *worker, CopyEntry *dir, guint64 source_floor, guint64 target_floor) {
+  dir->source_floor = MAX(dir->parent->source_floor, source_floor);
+  dir->target_floor = MAX(dir->parent->target_floor, target_floor);
+  dir->is_deleted = !qfs_is_directory(dir->target);
+  if (qfs_floor_of(dir->source) > dir->target->digest)
+    copy_postpone(worker->copy, COPY_LATER_FLOOR, dir);
+  copy_push(worker->copy, copy_page, dir);
+}
+
+/* The source has a directory, or the tombstone of one. Where the target has entries, it gets the
+ * source's floor last: the difference of the floors tells a resumed run what is left (P4). */
+static gboolean copy_directory(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  entry->is_new = !qfs_has_entries(entry->target);
+  const gboolean has_file = entry->is_new && qfs_record_exists(entry->target);
+  const guint64 target_floor = has_file ? 0 : qfs_floor_of(entry->target);
+  const guint64 floor = entry->is_new ? MAX(target_floor, entry->source->digest) : target_floor;
+  g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
+  QfsCopyCount count = copy_entry_why_not(entry, entry->source);
+  if (version != NULL) {
+    version->digest = floor;
+    if (!copy_import(worker, entry, version, &count, error))
+      return FALSE;
+  } else if (!qfs_record_exists(entry->target) && !number_tombstone(worker, entry, floor, error)) {
+    return FALSE;
+  }
+  copy_count(worker->copy, count, 1);
+  if (qfs_has_entries(entry->target))
+    enter(worker, entry, entry->source->digest, target_floor);
+  return TRUE;
+}
+
+static gboolean copy_name(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  if (!copy_follow_target(worker, entry, error))
+    return FALSE;
+  if (qfs_is_directory(entry->target) && !qfs_is_directory(entry->source) && source_wins(entry)) {
+    copy_postpone(worker->copy, COPY_LATER_REMOVE, entry);
+    enter(worker, entry, qfs_floor_of(entry->source), entry->target->digest);
+    return TRUE;
+  }
+  return qfs_has_entries(entry->source) ? copy_directory(worker, entry, error)
+                                        : copy_file(worker, entry, error);
+}
+
+/* A directory stays if something newer is left in it. */
+gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
+  QfsCopyCount count = QFS_COPY_SUPERSEDED;
+  if (version != NULL && qfs_is_directory(entry->target)) {
+    g_autoptr(QfsRecord) tombstone =
+        qfs_record_exists(version) ? qfs_record_new_tombstone(entry->key, entry->target->timestamp)
+                                   : qfs_record_ref(version);
+    if (!copy_import(worker, entry, tombstone, &count, error) && (*error)->code != ENOTEMPTY)
+      return FALSE;
+    g_clear_error(error);
+  }
+  if (qfs_record_exists(entry->source) && !qfs_is_directory(entry->target))
+    return copy_file(worker, entry, error);
+  copy_count(worker->copy, count, 1);
+  return TRUE;
+}
+
+gboolean copy_raise_floor(CopyWorker *worker, CopyEntry *entry, GError **error) {
+  g_autoptr(QfsRecord) now = NULL;
+  if (!copy_channel_get(worker->target, QFS_COPY_LOOK, entry->key, &now, error))
+    return FALSE;
+  g_autoptr(QfsRecord) version = qfs_record_copy(now != NULL ? now : entry->target);
+  if (!qfs_has_entries(version) || version->digest >= qfs_floor_of(entry->source))
+    return TRUE;
+  version->digest = qfs_floor_of(entry->source);
+  return copy_import(worker, entry, version, NULL, error);
+}
+
+/* ---- pages ---- */
+
+typedef struct {
+  QfsCopyMessage *answer; /* NULL: this side has no entries */
+  guint at;
+} Page;
+
+static void page_clear(Page *page) {
+  qfs_copy_message_free(page->answer);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Page, page_clear)
+
+static gboolean page_read(Page *page, CopyChannel *channel, const QfsRecord *dir, char *after,
+                          GError **error) {
+  g_autofree char *key = qfs_dir_text(dir->number);
+  page->answer = copy_channel_call(
+      channel, (QfsCopyMessage){.verb = QFS_COPY_LIST, .key = key, .key2 = after}, error);
+  return page->answer != NULL;
+}
+
+static const QfsRecord *page_next(const Page *page) {
+  return page->answer != NULL && page->at < page->answer->records->len
+             ? page->answer->records->pdata[page->at]
+             : NULL;
+}
+
+static gboolean page_needs_more(const Page *page) {
+  return page_next(page) == NULL && page->answer != NULL && page->answer->flag;
+}
+
+/* Adds the names that both pages cover to `entries`. TRUE: more follow after dir->after. */
+static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrArray *entries) {
+  while (!page_needs_more(sources) && !page_needs_more(targets)) {
+    const QfsRecord *source = page_next(sources), *target = page_next(targets);
+    if (source == NULL && (target == NULL || dir->source_floor <= dir->target_floor))
+      return FALSE;
+    const int order = source == NULL ? 1
+                      : target == NULL
+                          ? -1
+                          : strcmp(qfs_key_name(source->key), qfs_key_name(target->key));
+    if (order <= 0) {
+      /* A name below a tombstone: the directory was made anew since its parent was listed. */
+      if (qfs_is_directory(dir->source) || !qfs_record_exists(source))
+        g_ptr_array_add(entries, copy_entry_new(dir, source, order == 0 ? target : NULL));
+    } else if (qfs_record_exists(target) && copy_is_outdated(dir, target)) {
+      g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone(target->key, dir->source_floor);
+      g_ptr_array_add(entries, copy_entry_new(dir, tombstone, target));
+    }
+    sources->at += order <= 0;
+    targets->at += order >= 0;
+    g_free(dir->after);
+    dir->after = g_strdup(qfs_key_name((order <= 0 ? source : target)->key));
+  }
+  return TRUE;
+}
+
+static gboolean copy_page(CopyWorker *worker, CopyEntry *dir, GError **error) {
+  g_auto(Page) sources = {0}, targets = {0};
+  if ((qfs_has_entries(dir->source) &&
+       !page_read(&sources, worker->source, dir->source, dir->after, error)) ||
+      (!dir->is_new && !page_read(&targets, worker->target, dir->target, dir->after, error)))
+    return FALSE;
+  g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)copy_entry_unref);
+  if (merge_pages(dir, &sources, &targets, entries))
+    copy_push(worker->copy, copy_page, dir);
+  for (guint i = entries->len; i-- > 0;)
+    copy_push(worker->copy, copy_name, entries->pdata[i]);
+  return TRUE;
+}
+
+/* ---- the root ---- */
+
+static gboolean is_untouched(const QfsRecord *root) {
+  return root->attr.ctime_ns == root->attr.btime_ns;
+}
+
+/* Making a store is no change of its root: an untouched root loses, whatever its timestamp. */
+gboolean copy_root(CopyWorker *worker, CopyEntry *unused, GError **error) {
+  const QfsCopyMessage begin = {.verb = QFS_COPY_BEGIN};
+  g_autoptr(QfsCopyMessage) source = copy_channel_call(worker->source, begin, error);
+  g_autoptr(QfsCopyMessage) target =
+      source != NULL ? copy_channel_call(worker->target, begin, error) : NULL;
+  if (target == NULL)
+    return FALSE;
+  g_autoptr(CopyEntry) root =
+      copy_entry_new(NULL, source->records->pdata[0], target->records->pdata[0]);
+  g_autoptr(QfsRecord) version = qfs_record_copy(root->source);
+  if (is_untouched(root->target))
+    version->timestamp = MAX(version->timestamp, root->target->timestamp + 1);
+  if (!is_untouched(version) && !copy_import(worker, root, version, NULL, error))
+    return FALSE;
+  copy_push(worker->copy, copy_page, root);
+  return TRUE;
+}

@@ -1,0 +1,128 @@
+/* error.c - errors of the commands: a line for people, or with --json an object for scripts. */
+#include "fs/cli/cli.h"
+#include "fs/util/printable.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+/* Scripts rely on these words: man page, "Errors as JSON". */
+static const char *const words[] = {
+    [CLI_CODE_FAILED] = "failed",
+    [CLI_CODE_USAGE] = "usage",
+    [CLI_CODE_NOT_MOUNTED] = "not-mounted",
+    [CLI_CODE_NO_ANSWER] = "no-answer",
+    [CLI_CODE_NOT_A_KEY] = "not-a-key",
+    [CLI_CODE_NOT_FOUND] = "not-found",
+    [CLI_CODE_CONFLICT] = "conflict",
+    [CLI_CODE_NO_QUORUM] = "no-quorum",
+    [CLI_CODE_TIMEOUT] = "timeout",
+    [CLI_CODE_WAITS] = "waits",
+    [CLI_CODE_BUSY] = "busy",
+    [CLI_CODE_DENIED] = "denied",
+    [CLI_CODE_NO_SPACE] = "no-space",
+    [CLI_CODE_TOO_LARGE] = "too-large",
+    [CLI_CODE_OVERFLOW] = "overflow",
+    [CLI_CODE_IO] = "io-error",
+    [CLI_CODE_UNSUPPORTED] = "unsupported",
+};
+
+static gboolean as_json;
+
+void cli_errors_as_json(gboolean json) {
+  as_json = json;
+}
+
+CliCode cli_code(int error) {
+  switch (error) {
+  case ENOENT:
+    return CLI_CODE_NOT_FOUND;
+  case EHOSTDOWN:
+    return CLI_CODE_NO_QUORUM;
+  case ETIMEDOUT:
+    return CLI_CODE_TIMEOUT;
+  case ENOTCONN:
+  case ECONNABORTED:
+  case ECANCELED: /* over io_uring */
+    return CLI_CODE_NOT_MOUNTED;
+  case EACCES:
+  case EPERM:
+  case EROFS:
+    return CLI_CODE_DENIED;
+  case EISDIR:
+  case ENOTDIR:
+  case ELOOP:
+    return CLI_CODE_NOT_A_KEY;
+  case EBUSY:
+    return CLI_CODE_BUSY;
+  case ENOSPC:
+    return CLI_CODE_NO_SPACE;
+  case EFBIG:
+  case ENAMETOOLONG:
+    return CLI_CODE_TOO_LARGE;
+  case EOVERFLOW:
+    return CLI_CODE_OVERFLOW;
+  case EIO:
+    return CLI_CODE_IO;
+  default:
+    return CLI_CODE_FAILED;
+  }
+}
+
+void cli_json_append(GString *out, const char *text, gsize len) {
+  g_string_append_c(out, '"');
+  for (const char *at = text; at < text + len; at = g_utf8_next_char(at)) {
+    const gunichar c = g_utf8_get_char(at);
+    if (c == '"' || c == '\\')
+      g_string_append_printf(out, "\\%c", (char)c);
+    else if (c == '\n')
+      g_string_append(out, "\\n");
+    else if (g_unichar_iscntrl(c)) /* so that no terminal obeys it */
+      g_string_append_printf(out, "\\u%04x", c);
+    else
+      g_string_append_len(out, at, g_utf8_next_char(at) - at);
+  }
+  g_string_append_c(out, '"');
+}
+
+static void tell_json(CliCode code, const char *timestamp, const char *message) {
+  g_autofree char *text = g_utf8_make_valid(message, -1);
+  g_autoptr(GString) line = g_string_new(NULL);
+  g_string_append_printf(line, "{\"code\": \"%s\", \"message\": ", words[code]);
+  cli_json_append(line, text, strlen(text));
+  if (timestamp != NULL)
+    g_string_append_printf(line, ", \"timestamp\": \"%s\"", timestamp);
+  fprintf(stderr, "%s}\n", line->str);
+}
+
+static void tell(CliCode code, const char *timestamp, const char *format, va_list args) {
+  g_autofree char *line = g_strdup_vprintf(format, args);
+  fflush(stdout);
+  if (as_json) {
+    tell_json(code, timestamp, line);
+    return;
+  }
+  g_strdelimit(qfs_printable(line), "\n\t", '?');
+  fprintf(stderr, "quorumfs: %s\n", line);
+}
+
+void cli_error(const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  tell(CLI_CODE_FAILED, NULL, format, args);
+  va_end(args);
+}
+
+void cli_fail(CliCode code, const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  tell(code, NULL, format, args);
+  va_end(args);
+}
+
+void cli_fail_conflict(const char *timestamp, const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  tell(CLI_CODE_CONFLICT, timestamp, format, args);
+  va_end(args);
+}

@@ -1,0 +1,68 @@
+/* gc.c - quorumfs gc: forgets what was deleted and gives back the space that no value uses,
+ * now. */
+#include "fs/cli/cli.h"
+
+static int print_result(const CliRun *run, JsonObject *status, gpointer data) {
+  const gint64 chunks = cli_number(status, "gc_last_chunks"),
+               collected = cli_number(status, "gc_last_collected");
+  const gboolean *json = data;
+  if (*json) {
+    g_autofree char *object =
+        g_strdup_printf("{\"command\": \"gc\", \"collected\": %" G_GINT64_FORMAT
+                        ", \"reclaimed_chunks\": %" G_GINT64_FORMAT "}\n",
+                        collected, chunks);
+    return cli_print(object) ? CLI_OK : CLI_FAILED;
+  }
+  g_autofree char *line = g_strdup_printf("%" G_GINT64_FORMAT " deletes forgotten\n", collected);
+  g_autofree char *more =
+      g_strdup_printf("%" G_GINT64_FORMAT " unused chunks of long values removed\n", chunks);
+  return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
+}
+
+static int print_past_result(const CliRun *run, JsonObject *status, gpointer data) {
+  JsonArray *moments = json_object_get_array_member(status, "moments");
+  const gboolean *json = data;
+  guint snapshots = 0;
+  for (guint i = 0; i < json_array_get_length(moments); i++)
+    snapshots +=
+        !json_object_get_null_member(json_array_get_object_element(moments, i), "snapshot");
+  g_autofree char *line =
+      *json ? g_strdup_printf("{\"command\": \"gc\", \"snapshots\": %u}\n", snapshots)
+            : g_strdup_printf("all automatic moments have ended; %u snapshot%s\n", snapshots,
+                              snapshots == 1 ? " stays" : "s stay");
+  return cli_print(line) ? CLI_OK : CLI_FAILED;
+}
+
+int cli_gc(int argc, char **argv) {
+  gboolean json = FALSE, past = FALSE;
+  const GOptionEntry entries[] = {
+      {"past", 0, 0, G_OPTION_ARG_NONE, &past, "instead, end all automatic moments; snapshots stay",
+       NULL},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "PATH",
+      .summary = "Collects tombstones, whatever their age: the store no longer remembers what was "
+                 "deleted, and\n"
+                 "gives back space that no value uses any more, as a crash may leave it. Nothing\n"
+                 "comes back by that: it needs every node to be up and in sync. PATH is in the "
+                 "mount.\n"
+                 "Exit status: 0 done, 1 not (it goes on when what it waits for is over), 2 wrong "
+                 "usage.",
+      .min = 1,
+      .max = 1,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  static const CliRun run = {
+      .command = "gc", .running = "gc_running", .waits_for = "gc_waits_for", .over = print_result};
+  static const CliRun of_past = {.command = "gc",
+                                 .word = "past",
+                                 .running = "past_collecting",
+                                 .waits_for = "past_waits_for",
+                                 .over = print_past_result};
+  return cli_run(arguments[0], past ? &of_past : &run, &json);
+}

@@ -1,0 +1,185 @@
+/* get.c - quorumfs get: the bytes of a value, or with --json one version in an object. */
+#include "fs/cli/cli.h"
+#include "fs/control/control.h"
+#include "fs/ops/read_version.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PIECE_BYTES (1 << 20)
+/* The longest value that is told as JSON. */
+#define JSON_BYTES_MAX (1 << 30)
+/* So often a value is read that others change all the time. */
+#define TRIES_MAX 100
+
+enum { GET_NONE = 1, GET_ERROR = 2 };
+
+static int failed(const char *path, int error) {
+  const char *explanation = cli_explain(path, error);
+  if (error == EINVAL || error == ENXIO) { /* of a pipe, a device; of a socket */
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
+    return GET_ERROR;
+  }
+  if (error == EHOSTDOWN && !cli_is_shared(path))
+    explanation = "no replica that certainly has the newest version is up";
+  else if (error == ENODATA)
+    explanation = "it was made just now, and has no value yet";
+  else if (error == EBUSY)
+    explanation = "it is changed again and again while it is read";
+  else if (error == ENOTTY)
+    explanation = "it is outside of the mount, or the daemon is older than this command";
+  else if (error == EFBIG)
+    explanation = "more than 1 GiB as JSON";
+  const CliCode code = error == ENODATA ? CLI_CODE_NOT_FOUND : cli_code(error);
+  if (explanation != NULL && error != ETIMEDOUT)
+    cli_fail(code, "%s: %s (%s)", path, g_strerror(error), explanation);
+  else
+    cli_fail(code, "%s: %s", path, g_strerror(error));
+  return code == CLI_CODE_NOT_FOUND ? GET_NONE : GET_ERROR;
+}
+
+/* Opens what has a value; -1: errno. */
+static int open_value(const char *path, int flags) {
+  /* a fifo has no value to wait for */
+  const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+  struct stat st;
+  if (fd < 0) {
+    if (errno == EINVAL && stat(path, &st) == 0) /* O_DIRECT, of a directory */
+      errno = S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
+    return -1;
+  }
+  int error = fstat(fd, &st) != 0   ? errno
+              : S_ISREG(st.st_mode) ? 0
+              : S_ISDIR(st.st_mode) ? EISDIR
+                                    : EINVAL;
+  if (error == 0)
+    return fd;
+  close(fd);
+  errno = error;
+  return -1;
+}
+
+/* ---- the bytes ---- */
+
+static int copy_out(const char *path, int fd) {
+  g_autofree char *buffer = g_malloc(PIECE_BYTES);
+  for (;;) {
+    ssize_t got = read(fd, buffer, PIECE_BYTES);
+    if (got == 0)
+      return CLI_OK;
+    if (got < 0 && errno == EINTR)
+      continue;
+    if (got < 0)
+      return failed(path, errno);
+    for (ssize_t done = 0; done < got;) {
+      ssize_t put = write(STDOUT_FILENO, buffer + done, (gsize)(got - done));
+      if (put < 0 && errno == EINTR)
+        continue;
+      if (put < 0) {
+        cli_fail(CLI_CODE_FAILED, "standard output: %s", g_strerror(errno));
+        return GET_ERROR;
+      }
+      done += put;
+    }
+  }
+}
+
+static int print_bytes(const char *path) {
+  const int fd = open_value(path, 0);
+  if (fd < 0)
+    return failed(path, errno);
+  const int status = copy_out(path, fd);
+  close(fd);
+  return status;
+}
+
+/* ---- one version ---- */
+
+/* 0 or an errno. */
+static int read_all(int fd, GByteArray *value) {
+  g_autofree guint8 *buffer = g_malloc(PIECE_BYTES);
+  g_byte_array_set_size(value, 0);
+  for (;;) {
+    const ssize_t got = read(fd, buffer, PIECE_BYTES);
+    if (got < 0 && errno == EINTR)
+      continue;
+    if (got <= 0)
+      return got < 0 ? errno : 0;
+    if (value->len + (gsize)got > JSON_BYTES_MAX)
+      return EFBIG;
+    g_byte_array_append(value, buffer, (guint)got);
+  }
+}
+
+/* 0, an errno, or EAGAIN: parts of several versions were read. */
+static int read_version(const char *path, GByteArray *value, QfsReadVersion *out_version) {
+  const int fd = open_value(path, O_DIRECT);
+  if (fd < 0)
+    return errno;
+  int error = read_all(fd, value);
+  if (error == 0 && ioctl(fd, QFS_IOCTL_READ_VERSION, out_version) != 0)
+    error = errno;
+  close(fd);
+  return error == 0 && out_version->size != value->len ? EAGAIN : error;
+}
+
+static int print_version(const char *path) {
+  g_autoptr(GByteArray) value = g_byte_array_new();
+  QfsReadVersion version;
+  int error = EAGAIN;
+  for (guint i = 0; i < TRIES_MAX && error == EAGAIN; i++)
+    error = read_version(path, value, &version);
+  if (error != 0)
+    return failed(path, error == EAGAIN ? EBUSY : error);
+  const char *bytes = (const char *)value->data;
+  g_autoptr(GString) line = g_string_new("{");
+  /* false where there is a NUL */
+  if (value->len == 0 || g_utf8_validate_len(bytes, value->len, NULL)) {
+    g_string_append(line, "\"value\": ");
+    cli_json_append(line, bytes, value->len);
+  } else {
+    g_autofree char *base64 = g_base64_encode(value->data, value->len);
+    g_string_append_printf(line, "\"value_base64\": \"%s\"", base64);
+  }
+  g_string_append_printf(line, ", \"timestamp\": \"%" G_GUINT64_FORMAT "\", \"version\": \"%s\"}\n",
+                         version.timestamp, version.version);
+  return cli_print(line->str) ? CLI_OK : GET_ERROR;
+}
+
+int cli_get(int argc, char **argv) {
+  gboolean json = FALSE;
+  const GOptionEntry entries[] = {
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json,
+       "print value, timestamp and version as JSON, errors too", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "PATH",
+      .summary = "Prints the value of the key PATH, a path in the mount, byte for byte.\n"
+                 "With --json: an object with the members value, timestamp and version, all of one "
+                 "version; a value\n"
+                 "that is not UTF-8, or has a NUL, is in value_base64 instead.\n"
+                 "Exit status: 0 with the value, 1 when there is none, 2 on an error.",
+      .min = 1,
+      .max = 1,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  const char *path = arguments[0];
+  g_autofree char *root = NULL, *key = NULL;
+  if (!cli_find_mount(path, FALSE, &root, &key))
+    return GET_ERROR;
+  if (json && g_str_has_prefix(key, ".quorumfs/")) {
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: what is below .quorumfs has no version: leave --json out",
+             path);
+    return GET_ERROR;
+  }
+  if (json && cli_is_reserved(path, key))
+    return GET_ERROR;
+  return json ? print_version(path) : print_bytes(path);
+}

@@ -1,0 +1,476 @@
+/* mount.c - quorumfs mount: checks everything that can be checked, and only then starts to
+ * serve. */
+#include "fs/cli/cli.h"
+#include "fs/daemon/daemonize.h"
+#include "fs/daemon/mountpoint.h"
+#include "fs/daemon/options.h"
+#include "fs/daemon/remount.h"
+#include "fs/daemon/serve.h"
+#include "fs/daemon/watchdog.h"
+#include "fs/util/log.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static const char description[] =
+    "Mount options (-o, separated by commas; '\\,' is a comma in a value; the last one counts):\n"
+    "  store=DIR             the store's directory (default: $XDG_DATA_HOME/quorumfs/default,\n"
+    "                        or ~/.local/share/quorumfs/default)\n"
+    "  existing              fail if there is no store, as where its disk is not mounted: for "
+    "scripts\n"
+    "  nodes=N               nodes, 1 to 64 (default: 5; an existing store knows its own)\n"
+    "  replicas=K            replicas of each key, 1 to N (default: (N+1)/2); an existing store "
+    "takes\n"
+    "                        other numbers, too, and moves its data in the background\n"
+    "  node1=DIR, node2=DIR, ...\n"
+    "                        a node's own directory, such as one on another disk; a node that was\n"
+    "                        elsewhere is moved there\n"
+    "  sync                  a write is on stable storage before it is acknowledged\n"
+    "  timeout=MS            deadline of operations that need nodes which are away, 100 to 600000 "
+    "(default: 2000)\n"
+    "  tombstone_grace=SECONDS\n"
+    "                        how long deletes are remembered at least (default: 86400)\n"
+    "  scrub_period=SECONDS  how often everything is read and compared (default: 86400; 0: never)\n"
+    "  history=SECONDS       how long files can be had back as they were (default: 86400; 0: only\n"
+    "                        from snapshots)\n"
+    "  history_step=MS       how soon after a change such a moment is kept (default: 10000)\n"
+    "  size=SIZE             what all values may take, one copy of each, such as 10G (default: 0, "
+    "any)\n"
+    "  nouring               take requests by /dev/fuse, also where the kernel offers io_uring\n"
+    "  cached_names=N        files that the kernel may keep known at once (default: 131072)\n"
+    "  log=FILE              messages are appended to FILE, with their times, not sent to the "
+    "system log\n"
+    "  metrics=PORT          the metrics are served at http://127.0.0.1:PORT/metrics, for "
+    "Prometheus; 0: any\n"
+    "                        free port, which 'quorumfs status' tells; ADDRESS:PORT: there\n"
+    "  ephemeral             a store in a temporary directory, deleted at unmount\n"
+    "  faults                allow fault injection\n"
+    "  engine=NAME           embedded (default): on this machine; etcd: shared by many, see below\n"
+    "  allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...\n"
+    "                        as for every FUSE filesystem\n"
+    "\n"
+    "With engine=etcd (see many-machines.md) timeout is 5000 and noatime is on by default. store,\n"
+    "nodes, replicas, nodeI, scrub_period, history, size, ephemeral and faults do not apply.\n"
+    "  endpoints=URL+URL     the members of the cluster, such as https://a:2379+https://b:2379\n"
+    "  prefix=PATH           the store's place among etcd's keys (default: /quorumfs)\n"
+    "  cacert=FILE           the authority of the members' certificates (default: the system's)\n"
+    "  cert=FILE             this host's certificate; its name is the login\n"
+    "  key=FILE              the private key of that certificate\n"
+    "  user=NAME             log in with a password\n"
+    "  password_file=FILE    has that password (default: $QUORUMFS_ETCD_PASSWORD)\n"
+    "  chunks=URL            s3+https://HOST/BUCKET[/FOLDER]: the object store for long values;\n"
+    "                        without it a file stores 8 MiB at most\n"
+    "  chunks_region=NAME    its region (default: $AWS_REGION, or us-east-1)\n"
+    "  chunks_cacert=FILE    the authority of its certificate (default: the system's)\n"
+    "  chunks_key_file=FILE  has KEY:SECRET (default: $AWS_ACCESS_KEY_ID, $AWS_SECRET_ACCESS_KEY)\n"
+    "  read_leases           repeated reads cost no request; writers wait for this host\n"
+    "  stale_reads=MS        reads may be so old (default: 0, never)\n"
+    "  lease=SECONDS         a silent host loses its locks after so long, 2 to 3600 (default: 10)\n"
+    "  garbage_delay=SECONDS\n"
+    "                        unused pieces of long values stay so long, at least 3 (default: 60)\n"
+    "  compact=SECONDS       compact the cluster's history beyond this age (default: 300; 0: no)\n"
+    "\n"
+    "Exit status: 0 serving (-f: unmounted), 1 failed, 2 refused, and nothing was changed: wrong\n"
+    "usage, the store or the mountpoint is in use, or etcd or the object store cannot be used.";
+
+typedef struct {
+  char **lists; /* of -o */
+  gboolean foreground, create, remove, reuse, quiet;
+  gboolean existing;
+  pid_t *out_child; /* of cli_mount_briefly; else NULL */
+} Flags;
+
+static int usage_error(GError *error) {
+  cli_error("%s", error->message);
+  g_error_free(error);
+  return CLI_USAGE;
+}
+
+static gboolean inside(const char *path, const char *dir) {
+  gsize len = strlen(dir);
+  return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0' || len == 1);
+}
+
+/* What is there of `dir` must be directories. *out_nearest: the innermost that is there. */
+static gboolean check_path(const char *what, const char *dir, char **out_nearest) {
+  g_autofree char *nearest = g_strdup(dir);
+  struct stat st;
+  while (stat(nearest, &st) != 0) {
+    if ((errno != ENOENT && errno != ENOTDIR) || strcmp(nearest, "/") == 0) {
+      cli_error("%s %s: %s", what, dir, g_strerror(errno));
+      return FALSE;
+    }
+    char *above = g_path_get_dirname(nearest);
+    g_free(nearest);
+    nearest = above;
+  }
+  if (!S_ISDIR(st.st_mode)) {
+    if (strcmp(nearest, dir) == 0)
+      cli_error("%s %s: is not a directory", what, dir);
+    else
+      cli_error("%s %s: %s is not a directory", what, dir, nearest);
+    return FALSE;
+  }
+  *out_nearest = g_steal_pointer(&nearest);
+  return TRUE;
+}
+
+/* Can files be made in the store's directory, or it itself? Tried, because file systems such as
+ * /proc refuse even root. */
+static gboolean check_store(const char *store) {
+  g_autofree char *nearest = NULL;
+  if (!check_path("store", store, &nearest))
+    return FALSE;
+  if (strcmp(nearest, store) == 0) {
+    g_autofree char *lock = g_build_filename(store, "lock", NULL);
+    if (access(store, R_OK | X_OK) == 0 &&
+        (access(lock, F_OK) == 0 || access(store, W_OK | X_OK) == 0))
+      return TRUE;
+    cli_error("store %s: %s", store, g_strerror(errno));
+    return FALSE;
+  }
+  g_autofree char *trial = g_build_filename(nearest, ".quorumfs-XXXXXX", NULL);
+  if (g_mkdtemp(trial) != NULL && rmdir(trial) == 0)
+    return TRUE;
+  cli_error("store %s: cannot be made in %s: %s", store, nearest, g_strerror(errno));
+  return FALSE;
+}
+
+static gboolean has_replica(const char *node_dir) {
+  g_autofree char *path = node_dir != NULL ? g_build_filename(node_dir, "replica.db", NULL) : NULL;
+  return path != NULL && access(path, F_OK) == 0;
+}
+
+/* May `name` lie in the directory of a store that is still to be made? What a loss of power cut
+ * short had a name for the time being. */
+static gboolean may_be_there(const QfsOptions *options, const char *name) {
+  static const char *const known[] = {"lost+found", "lock", "options", NULL};
+  g_autofree char *path = g_build_filename(options->engine.store, name, NULL);
+  gboolean may =
+      g_strv_contains(known, name) ||
+      g_regex_match_simple("^(node-[0-9]+|(store\\.conf|options)\\.\\w{6})$", name, 0, 0) ||
+      (options->log != NULL && inside(options->log, path));
+  for (guint i = 0; i < options->engine.nodes; i++)
+    may =
+        may || (options->engine.node_dirs[i] != NULL && inside(options->engine.node_dirs[i], path));
+  return may;
+}
+
+/* Tells whether the store is still to be made: then nobody else's files may be in its directory. A
+ * store that lost its store.conf is known by its replicas. */
+static gboolean check_new(QfsOptions *options) {
+  const char *store = options->engine.store;
+  g_autofree char *conf = g_build_filename(store, "store.conf", NULL);
+  struct stat st;
+  gboolean is_there = lstat(conf, &st) == 0;
+  for (guint i = 0; i < QFS_NODES_MAX; i++) {
+    g_autofree char *name = g_strdup_printf("node-%u", i + 1),
+                    *dir = g_build_filename(store, name, NULL);
+    is_there = is_there || has_replica(dir) || has_replica(options->engine.node_dirs[i]);
+  }
+  options->is_new = !is_there;
+  if (options->is_new && options->is_brief && options->engine.existing) {
+    cli_error("store %s: there is none", store);
+    return FALSE;
+  }
+  if (options->is_new && options->engine.existing) {
+    cli_error("store %s: there is none, and the option 'existing' makes none; is its disk mounted? "
+              "If only this directory is lost, name a node: -o node1=DIR",
+              store);
+    return FALSE;
+  }
+  g_autoptr(GDir) dir = is_there ? NULL : g_dir_open(store, 0, NULL);
+  for (const char *name; dir != NULL && (name = g_dir_read_name(dir)) != NULL;) {
+    if (may_be_there(options, name))
+      continue;
+    cli_error("store %s: there is no store, but other files, such as '%s'; name the store's "
+              "directory, or a new one",
+              store, name);
+    return FALSE;
+  }
+  return TRUE;
+}
+
+/* Is `dir` a file, or below one? */
+static gboolean is_blocked(const char *dir) {
+  struct stat st;
+  return stat(dir, &st) == 0 ? !S_ISDIR(st.st_mode) : errno == ENOTDIR;
+}
+
+/* Neither of them may hide the mount or be hidden by it. */
+static gboolean check_directories(const char *mountpoint, const QfsEngineConfig *engine) {
+  for (guint i = 0; i <= engine->nodes; i++) {
+    const char *dir = i == 0 ? engine->store : engine->node_dirs[i - 1];
+    if (dir == NULL)
+      continue;
+    g_autofree char *what = g_strdup_printf("node %u:", i), *nearest = NULL;
+    /* A node's disk may be broken: what is no plain mistake is left to the engine. */
+    if (i > 0 && is_blocked(dir) && !check_path(what, dir, &nearest))
+      return FALSE;
+    g_autofree char *real = qfs_mountpoint_resolve(dir);
+    if (inside(real, mountpoint) || inside(mountpoint, real)) {
+      cli_error("mountpoint %s and the store's directory %s lie in one another", mountpoint, dir);
+      return FALSE;
+    }
+  }
+  return TRUE;
+}
+
+/* Who logs must not wait for the mount that it serves. */
+static gboolean open_log(const char *path, const char *mountpoint) {
+  g_autofree char *real = path != NULL ? qfs_mountpoint_resolve(path) : NULL;
+  if (real != NULL && inside(real, mountpoint)) {
+    cli_error("log %s: lies in the mountpoint %s", path, mountpoint);
+    return FALSE;
+  }
+  g_autoptr(GError) error = NULL;
+  if (qfs_log_open(real, &error))
+    return TRUE;
+  cli_error("%s", error->message);
+  return FALSE;
+}
+
+/* Would the kernel and fusermount3 let this user mount at all? Better told before a store is made.
+ */
+static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
+  if (access("/dev/fuse", F_OK) != 0) {
+    cli_error("/dev/fuse is missing: load the module with 'modprobe fuse' (in a container: give it "
+              "the device)");
+    return FALSE;
+  }
+  if (access("/dev/fuse", R_OK | W_OK) != 0) {
+    cli_error("/dev/fuse: %s; root allows it by 'chmod 666 /dev/fuse'", g_strerror(errno));
+    return FALSE;
+  }
+  for (guint i = 0; i < options->fuse->len; i++) {
+    const char *option = g_ptr_array_index(options->fuse, i);
+    if (g_regex_match_simple("^(fs|def|root)?context=", option, 0, 0) &&
+        access("/sys/fs/selinux/enforce", F_OK) != 0) {
+      cli_error("option %s: SELinux is not in use here", option);
+      return FALSE;
+    }
+  }
+  if (geteuid() == 0)
+    return TRUE;
+  g_autofree char *fusermount = g_find_program_in_path("fusermount3");
+  if (fusermount == NULL) {
+    cli_error("fusermount3 is missing, without it only root can mount: install the package fuse3");
+    return FALSE;
+  }
+  if (access(mountpoint, F_OK) == 0 && access(mountpoint, W_OK) != 0) {
+    cli_error("mountpoint %s: %s; a user must be able to write there", mountpoint,
+              g_strerror(errno));
+    return FALSE;
+  }
+  g_autofree char *conf = NULL;
+  if (options->allow_other && g_file_get_contents("/etc/fuse.conf", &conf, NULL, NULL) &&
+      !g_regex_match_simple("^\\s*user_allow_other\\s*$", conf, G_REGEX_MULTILINE, 0)) {
+    cli_error("option allow_other: root allows it to users by a line 'user_allow_other' in "
+              "/etc/fuse.conf");
+    return FALSE;
+  }
+  return TRUE;
+}
+
+static gboolean same_directory(const char *a, const char *b) {
+  struct stat first, second;
+  return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+         first.st_ino == second.st_ino;
+}
+
+static gboolean is_continued(const char *piece) {
+  gsize len = strlen(piece), end = len;
+  while (end > 0 && piece[end - 1] == '\\')
+    end--;
+  return (len - end) % 2 == 1;
+}
+
+/* Does -o say more than which store is meant? */
+static gboolean has_other_options(char **lists) {
+  for (char **list = lists; list != NULL && *list != NULL; list++) {
+    g_auto(GStrv) pieces = g_strsplit(*list, ",", -1);
+    for (guint i = 0; pieces[i] != NULL; i++)
+      if ((i == 0 || !is_continued(pieces[i - 1])) && *pieces[i] != '\0' &&
+          strcmp(pieces[i], "existing") != 0 && !g_str_has_prefix(pieces[i], "store=") &&
+          !g_str_has_prefix(pieces[i], "nodes=") && !g_str_has_prefix(pieces[i], "replicas="))
+        return TRUE;
+  }
+  return FALSE;
+}
+
+static gboolean wants_other_size(const QfsEngineConfig *engine) {
+  guint nodes, replicas;
+  return qfs_store_probe(engine->store, engine->node_dirs, &nodes, &replicas) &&
+         (nodes != engine->nodes || replicas != engine->replicas);
+}
+
+/* An option that was meant for another store moves all data of this one. */
+static void note_other_size(QfsOptions *options) {
+  const QfsEngineConfig *engine = &options->engine;
+  guint nodes, replicas;
+  if (!options->is_new && wants_other_size(engine) &&
+      qfs_store_probe(engine->store, engine->node_dirs, &nodes, &replicas))
+    options->note =
+        g_strdup_printf("moving its data from %u nodes, %u replicas to %u nodes, %u replicas\n",
+                        nodes, replicas, engine->nodes, engine->replicas);
+}
+
+/* `store`: as status.json names it. */
+static gboolean is_same_store(const QfsOptions *options, const char *store) {
+  g_autofree char *name = qfs_options_store_name(&options->engine);
+  return options->is_etcd ? strcmp(store, name) == 0
+                          : !options->ephemeral && same_directory(store, name);
+}
+
+/* Do the options ask for something that the mount at `path` may lack? */
+static gboolean wants_change(const Flags *flags, const QfsOptions *options, const char *path) {
+  if (!options->is_etcd)
+    return has_other_options(flags->lists) || wants_other_size(&options->engine);
+  g_autoptr(QfsMount) mount = qfs_mounts_find(path);
+  g_autofree char *present = mount != NULL ? qfs_remount_options(mount) : NULL;
+  g_autofree char *wanted = qfs_options_others(options);
+  return g_strcmp0(present, wanted) != 0;
+}
+
+static int already_mounted(const Flags *flags, const QfsOptions *options,
+                           const QfsMountpoint *point) {
+  g_autofree char *store = NULL;
+  gboolean known = cli_read_daemon(point->path, NULL, &store);
+  if (known && flags->reuse && is_same_store(options, store)) {
+    g_autofree char *line = qfs_serve_describe("already mounted", point->path, store, FALSE);
+    if (!flags->quiet && !cli_print(line))
+      return CLI_FAILED;
+    if (!flags->quiet && wants_change(flags, options, point->path))
+      cli_error(
+          "already mounted, so these options are not used: unmount first, then mount with them");
+    cli_tell_older(point->path);
+    return CLI_OK;
+  }
+  cli_error("mountpoint %s: already mounted (store %s)", point->path, known ? store : "unknown");
+  return CLI_USAGE;
+}
+
+/* Where a killed daemon's mount is, and no store is named, that mount's store is meant: the default
+ * one would look like lost data. Without other options it is mounted as it was. FALSE: it is not
+ * known, or not there, or another user's. */
+static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean has_options,
+                                 GError **error) {
+  guint nodes, replicas;
+  g_autofree char *real = qfs_mountpoint_resolve(path);
+  g_autoptr(QfsMount) mount = qfs_mounts_find(real);
+  if (options->ephemeral || options->is_etcd || options->engine.store != NULL ||
+      !qfs_mount_is_ours(mount) || !qfs_mountpoint_is_dead(real))
+    return TRUE;
+  g_autofree char *of_etcd = qfs_mount_is_etcd(mount) ? qfs_remount_options(mount) : NULL;
+  if (of_etcd != NULL && !has_options)
+    return qfs_options_add(options, of_etcd, error);
+  if (g_path_is_absolute(mount->source) && mount->uid == geteuid() &&
+      qfs_store_probe(mount->source, NULL, &nodes, &replicas)) {
+    g_autofree char *as_before =
+        has_options ? qfs_options_escape("store=", mount->source) : qfs_remount_options(mount);
+    return qfs_options_add(options, as_before, error);
+  }
+  g_autofree char *command = qfs_remount_command(mount);
+  g_set_error(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_UNUSABLE,
+              "mountpoint %s: the daemon of the mount there is gone; name the store, as in '%s'",
+              real, command);
+  return FALSE;
+}
+
+static gboolean parse_options(const Flags *flags, QfsOptions *options, const char *path,
+                              GError **error) {
+  guint nodes, replicas;
+  for (char **list = flags->lists; list != NULL && *list != NULL; list++)
+    if (!qfs_options_add(options, *list, error))
+      return FALSE;
+  if (!adopt_dead_mount(options, path, has_other_options(flags->lists), error))
+    return FALSE;
+  if (!qfs_options_finish(options, error))
+    return FALSE;
+  if (options->engine.store != NULL &&
+      qfs_store_probe(options->engine.store, options->engine.node_dirs, &nodes, &replicas))
+    qfs_options_adopt_store(options, nodes, replicas);
+  return qfs_options_settle(options, error);
+}
+
+static int mount_at(const Flags *flags, const char *path) {
+  g_autoptr(QfsOptions) options = qfs_options_new();
+  GError *error = NULL;
+  qfs_rescue_mounts();
+  g_autoptr(QfsMount) there = cli_mount_of(path);
+  if (there != NULL && !cli_answers("mount", path))
+    return CLI_USAGE;
+  if (!parse_options(flags, options, path, &error))
+    return usage_error(error);
+  options->engine.existing |= flags->existing;
+  options->is_brief = flags->out_child != NULL;
+  g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, flags->create, &error);
+  if (point == NULL)
+    return usage_error(error);
+  if (options->engine.store != NULL && !check_directories(point->path, &options->engine))
+    return CLI_USAGE;
+  point->remove = flags->remove;
+  if (point->mounted)
+    return already_mounted(flags, options, point);
+  if (options->engine.store != NULL && (!check_store(options->engine.store) || !check_new(options)))
+    return CLI_USAGE;
+  if (options->engine.store != NULL)
+    note_other_size(options);
+  if (!check_fuse(options, point->path) || !open_log(options->log, point->path))
+    return CLI_USAGE;
+  if (options->is_brief)
+    return qfs_serve_in_child(options, point, flags->out_child);
+  QfsDaemon daemon;
+  int status;
+  if (!qfs_daemon_start(&daemon, flags->foreground, &status))
+    return status;
+  return qfs_serve(options, point, &daemon, flags->quiet);
+}
+
+int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon) {
+  char *lists[] = {(char *)list, NULL};
+  *out_daemon = 0;
+  return mount_at(&(Flags){.lists = lists,
+                           .create = TRUE,
+                           .remove = TRUE,
+                           .existing = existing,
+                           .out_child = out_daemon},
+                  path);
+}
+
+int cli_mount(int argc, char **argv) {
+  Flags flags = {0};
+  g_auto(GStrv) lists = NULL;
+  const GOptionEntry entries[] = {
+      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists, "mount options, see below",
+       "OPTIONS"},
+      {"foreground", 'f', 0, G_OPTION_ARG_NONE, &flags.foreground,
+       "stay in the foreground; messages go to standard error", NULL},
+      {"create", 'c', 0, G_OPTION_ARG_NONE, &flags.create, "make a missing mountpoint", NULL},
+      {"remove", 0, 0, G_OPTION_ARG_NONE, &flags.remove,
+       "remove at unmount the mountpoint that --create made", NULL},
+      {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,
+       "succeed when this store is already mounted there", NULL},
+      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print nothing but errors", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "MOUNTPOINT",
+      .summary = "Mounts a store of replicated keys on MOUNTPOINT, in the background, and returns "
+                 "when it\n"
+                 "serves. A store that does not exist is made.",
+      .description = description,
+      .min = 1,
+      .max = 1,
+      .too_many = ": a store is named with '-o store=DIR'",
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  flags.lists = lists;
+  return mount_at(&flags, arguments[0]);
+}

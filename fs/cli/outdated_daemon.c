@@ -1,0 +1,35 @@
+/* outdated_daemon.c - does a daemon still run the program that was there before an upgrade? */
+#include "fs/cli/cli.h"
+#include "fs/util/build_id.h"
+#include "fs/util/shell.h"
+#include "fs/version.h"
+#include "storage/replica.h"
+
+#include <string.h>
+
+void cli_tell_older(const char *root) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(root, parser, NULL);
+  if (status == NULL)
+    return;
+  const char *version = json_object_get_string_member_with_default(status, "version", "unknown");
+  const char *build = json_object_get_string_member_with_default(status, "build", "unknown");
+  g_autofree char *own = qfs_build_id();
+  const int order = strverscmp(version, QFS_VERSION);
+  if (order > 0 || (order == 0 && strcmp(build, own) == 0))
+    return;
+  g_autofree char *program = qfs_shell_program(), *path = qfs_shell_word(root);
+  const char *command = g_getenv("QUORUMFS_UNMOUNT");
+  const gboolean is_named = command != NULL && *command != '\0';
+  g_autofree char *both =
+      g_strdup_printf("the daemon runs quorumfs %s (build %s), and this program is %s (build %s)",
+                      version, build, QFS_VERSION, own);
+  if (json_object_get_int_member_with_default(status, "schema", 0) !=
+      (gint64)qfs_sqlite_replica_schema())
+    cli_error("%s, which cannot read its store: to go over to it, see 'A store of an earlier "
+              "version' in operating.md",
+              both);
+  else
+    cli_error("%s: to go over to it, unmount with '%s%s %s' and mount again with the same options",
+              both, is_named ? command : program, is_named ? "" : " umount", path);
+}

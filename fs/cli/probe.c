@@ -1,0 +1,119 @@
+/* probe.c - does the daemon of a mount answer? Asked before a command that is there to help
+ * touches the mount.
+ *
+ * A call that a daemon has taken and does not answer cannot be interrupted, not even by kill -9. So
+ * a child makes the call, and the command itself goes on when the child is late.
+ */
+#include "fs/cli/cli.h"
+#include "fs/daemon/remount.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define ANSWER_MS 2500
+#define LOOK_MS 50
+
+QfsMount *cli_mount_of(const char *path) {
+  g_autofree char *absolute = g_canonicalize_filename(path, NULL);
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  const char *best = NULL;
+  for (guint i = 0; i < mounts->len; i++) {
+    const QfsMount *mount = g_ptr_array_index(mounts, i);
+    const gsize len = strlen(mount->path);
+    if (strncmp(absolute, mount->path, len) == 0 &&
+        (absolute[len] == '/' || absolute[len] == '\0') && (best == NULL || len >= strlen(best)))
+      best = mount->path;
+  }
+  return best != NULL ? qfs_mounts_find(best) : NULL;
+}
+
+/* 0: not known, or gone. */
+static int daemon_of(const QfsMount *mount) {
+  const int pid = qfs_remount_daemon(mount);
+  return pid > 0 && kill(pid, 0) == 0 ? pid : 0;
+}
+
+gboolean cli_process_is_stopped(int pid) {
+  g_autofree char *file = g_strdup_printf("/proc/%d/stat", pid);
+  g_autofree char *text = NULL;
+  const char *state = g_file_get_contents(file, &text, NULL, NULL) ? strrchr(text, ')') : NULL;
+  return state != NULL && state[1] == ' ' && (state[2] == 'T' || state[2] == 't');
+}
+
+static void tell_stopped(const char *where, int pid) {
+  cli_fail(
+      CLI_CODE_NO_ANSWER,
+      "%s: its daemon, process %d, is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
+      where, pid, pid, pid);
+}
+
+static void tell(const char *command, const char *path) {
+  g_autoptr(QfsMount) mount = cli_mount_of(path);
+  const int pid = mount != NULL ? daemon_of(mount) : 0;
+  g_autofree char *where = g_strdup_printf("%s: %s", command, mount != NULL ? mount->path : path);
+  if (pid == 0)
+    cli_fail(CLI_CODE_NO_ANSWER, "%s: its daemon does not answer", where);
+  else if (cli_process_is_stopped(pid))
+    tell_stopped(where, pid);
+  else
+    cli_fail(CLI_CODE_NO_ANSWER,
+             "%s: its daemon, process %d, does not answer; 'kill -9 %d' ends it, and the next "
+             "mount has all that was "
+             "acknowledged",
+             where, pid, pid);
+}
+
+CliAnswer cli_ask(const char *path) {
+  const pid_t child = fork();
+  if (child == 0) {
+    close_range(0, ~0u, 0); /* it may outlive the command, whose output somebody reads to its end */
+    struct stat st;
+    struct statfs fs; /* the kernel may answer the first by itself, never the second */
+    _exit(stat(path, &st) == 0 && statfs(path, &fs) == 0 ? 0 : 1);
+  }
+  if (child < 0)
+    return CLI_ANSWERS; /* the command will see for itself */
+  const int pidfd = (int)syscall(SYS_pidfd_open, child, 0);
+  struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
+  gboolean is_late = pidfd >= 0;
+  /* where the machine stands still, that is one look */
+  for (int looks = ANSWER_MS / LOOK_MS; is_late && looks > 0; looks--)
+    is_late = poll(&poll_fd, 1, LOOK_MS) == 0;
+  if (pidfd >= 0)
+    close(pidfd);
+  if (is_late) {
+    kill(child, SIGKILL); /* it may live until the daemon ends */
+    return CLI_SILENT;
+  }
+  int status = 0;
+  waitpid(child, &status, 0);
+  return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CLI_ANSWERS : CLI_REFUSES;
+}
+
+gboolean cli_answers(const char *command, const char *path) {
+  if (cli_ask(path) != CLI_SILENT)
+    return TRUE;
+  tell(command, path);
+  return FALSE;
+}
+
+gboolean cli_is_stopped(const char *path) {
+  g_autoptr(QfsMount) mount = cli_mount_of(path);
+  const int pid = mount != NULL ? daemon_of(mount) : 0;
+  const gint64 until_us = g_get_monotonic_time() + ANSWER_MS * 1000;
+  while (pid != 0 && cli_process_is_stopped(pid)) {
+    if (g_get_monotonic_time() >= until_us) {
+      tell_stopped(mount->path, pid);
+      return TRUE;
+    }
+    g_usleep(LOOK_MS * 1000);
+  }
+  return FALSE;
+}

@@ -1,0 +1,194 @@
+/* rpc.c - the command line's side of .quorumfs/rpc (control.h). */
+#include "fs/cli/cli.h"
+#include "fs/control/control.h"
+#include "fs/daemon/mountpoint.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PIECE_BYTES (1 << 20)
+
+static int failed(const char *path, int error, const char *explanation) {
+  if (explanation == NULL || *explanation == '\0')
+    cli_fail(cli_code(error), "%s: %s", path, g_strerror(error));
+  else
+    cli_fail(cli_code(error), "%s: %s (%s)", path, g_strerror(error), explanation);
+  return CLI_FAILED;
+}
+
+static int failed_in_store(const char *path, int error) {
+  return failed(path, error, cli_explain(path, error));
+}
+
+/* Of the request itself, as the daemon takes it. */
+static int refused(const char *path, int error) {
+  if (error != EPERM)
+    return failed_in_store(path, error);
+  return failed(path, error,
+                "timestamps so near the last one are for the user who mounted the store, and root");
+}
+
+static gboolean write_all(int fd, const char *data, gsize len) {
+  while (len > 0) {
+    ssize_t put = write(fd, data, len);
+    if (put < 0 && errno == EINTR)
+      continue;
+    if (put < 0)
+      return FALSE;
+    data += put;
+    len -= (gsize)put;
+  }
+  return TRUE;
+}
+
+/* All of standard input goes to `to`; CLI_OK or an exit status after an error was printed. */
+static int copy_value(const char *path, int to) {
+  g_autofree char *buffer = g_malloc(PIECE_BYTES);
+  for (;;) {
+    ssize_t got = read(STDIN_FILENO, buffer, PIECE_BYTES);
+    if (got == 0)
+      return CLI_OK;
+    if (got < 0 && errno == EINTR)
+      continue;
+    if (got < 0) {
+      cli_fail(cli_code(errno), "standard input: %s", g_strerror(errno));
+      return CLI_FAILED;
+    }
+    if (!write_all(to, buffer, (gsize)got))
+      return failed_in_store(path, errno);
+  }
+}
+
+/* The timestamp: of the version that is stored now. A string, as it may be above what JSON's
+ * numbers hold. */
+static int print_outcome(const char *outcome, const char *timestamp, const CliChange *change) {
+  if (change->quiet)
+    return CLI_OK;
+  gboolean superseded = strcmp(outcome, "superseded") == 0;
+  g_autofree char *line =
+      change->json
+          ? g_strdup_printf("{\"outcome\": \"%s\", \"timestamp\": \"%s\"}\n", outcome, timestamp)
+          : g_strdup_printf("%s%s%s\n", outcome, superseded ? " by " : "",
+                            superseded ? timestamp : "");
+  return cli_print(line) ? CLI_OK : CLI_FAILED;
+}
+
+/* With --quiet the exit status alone tells: that others are quicker is no error. */
+static int tell_conflict(const CliChange *change, const char *stored) {
+  const char *path = change->path;
+  if (change->quiet)
+    return CLI_CONFLICT;
+  if (strcmp(stored, "0") == 0)
+    cli_fail_conflict(stored, "%s: changed since: there is no such key", path);
+  else
+    cli_fail_conflict(stored, "%s: changed since: its timestamp is %s", path, stored);
+  return CLI_CONFLICT;
+}
+
+static int print_answer(const CliChange *change, char *answer) {
+  const char *path = change->path;
+  g_strchomp(answer);
+  g_auto(GStrv) words = g_strsplit(answer, " ", 3);
+  guint count = g_strv_length(words);
+  if (count >= 2 && (strcmp(words[0], "applied") == 0 || strcmp(words[0], "superseded") == 0))
+    return print_outcome(words[0], words[1], change);
+  if (count == 2 && strcmp(words[0], "conflict") == 0)
+    return tell_conflict(change, words[1]);
+  if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EINVAL) {
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
+    return CLI_FAILED;
+  }
+  if (count >= 2 && strcmp(words[0], "error") == 0)
+    return failed(path, atoi(words[1]), count == 3 ? words[2] : NULL);
+  cli_error("%s: the daemon gave an answer that is not understood", path);
+  return CLI_FAILED;
+}
+
+static int talk(const CliChange *change, int fd, const char *header) {
+  const char *path = change->path;
+  if (!write_all(fd, header, strlen(header)) ||
+      (change->value != NULL && !write_all(fd, change->value, strlen(change->value))))
+    return refused(path, errno);
+  if (!change->deletes && change->value == NULL) {
+    int status = copy_value(path, fd);
+    if (status != CLI_OK)
+      return status;
+  }
+  char answer[512];
+  ssize_t got;
+  do
+    got = pread(fd, answer, sizeof answer - 1, 0);
+  while (got < 0 && errno == EINTR);
+  if (got < 0)
+    return failed_in_store(path, errno);
+  answer[got] = '\0';
+  return print_answer(change, answer);
+}
+
+static char *make_header(const CliChange *change, const char *key) {
+  const char *timestamp = change->timestamp != NULL ? change->timestamp : "-",
+             *if_timestamp = change->if_timestamp;
+  g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)key, strlen(key), "/");
+  if (change->deletes)
+    return if_timestamp != NULL
+               ? g_strdup_printf("delete-if %s %s %s\n", if_timestamp, timestamp, escaped)
+               : g_strdup_printf("delete %s %s\n", timestamp, escaped);
+  mode_t mask = umask(0);
+  umask(mask);
+  return if_timestamp != NULL
+             ? g_strdup_printf("put-if %s %s %o %s\n", if_timestamp, timestamp, mask, escaped)
+             : g_strdup_printf("put %s %o %s\n", timestamp, mask, escaped);
+}
+
+/* Through the mount: so the directories above get what mkdir(1) gives them, and the kernel knows
+ * them (watchers.h). */
+static gboolean look_up_parents(const char *root, const char *key, gboolean makes) {
+  g_autofree char *path = g_build_filename(root, key, NULL), *parent = g_path_get_dirname(path);
+  return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;
+}
+
+/* Asked before any directory is made. */
+static gboolean has_too_long_name(const char *key) {
+  g_auto(GStrv) names = g_strsplit(key, "/", -1);
+  for (char **name = names; *name != NULL; name++)
+    if (strlen(*name) > QFS_NAME_MAX)
+      return TRUE;
+  return FALSE;
+}
+
+int cli_rpc(const CliChange *change) {
+  const char *path = change->path;
+  g_autofree char *root = NULL, *key = NULL;
+  if ((change->timestamp != NULL && !cli_parse_timestamp("timestamp", change->timestamp)) ||
+      (change->if_timestamp != NULL && !cli_parse_timestamp("if-timestamp", change->if_timestamp)))
+    return CLI_USAGE;
+  if (g_str_has_suffix(path, "/")) {
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key does not end in '/'", path);
+    return CLI_FAILED;
+  }
+  /* The file that '>' would write to, or the name that rm(1) would remove. */
+  if (!cli_find_target(path, FALSE, !change->deletes, &root, &key) || cli_is_reserved(path, key))
+    return CLI_FAILED;
+  if (has_too_long_name(key))
+    return failed(path, ENAMETOOLONG, NULL);
+  gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
+                                          strtoull(change->if_timestamp, NULL, 10) == 0);
+  g_autofree char *rpc = g_build_filename(root, ".quorumfs", "rpc", NULL);
+  int fd = open(rpc, O_RDWR | O_CLOEXEC);
+  if (fd < 0)
+    return failed(path, errno, errno == EBUSY ? "other users put too much at the same time" : NULL);
+  if (!look_up_parents(root, key, creates)) {
+    int error = errno;
+    close(fd);
+    return failed_in_store(path, error);
+  }
+  g_autofree char *header = make_header(change, key);
+  int status = talk(change, fd, header);
+  close(fd);
+  return status;
+}

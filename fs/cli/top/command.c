@@ -1,0 +1,259 @@
+/* command.c - quorumfs top: a live view of a store, from status.json.
+ *
+ * A thread of its own reads, so that keys and signals are obeyed while the daemon does not answer.
+ */
+#include "fs/cli/cli.h"
+#include "fs/cli/top/frame.h"
+#include "fs/cli/top/screen.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SECONDS_MIN 0.1
+#define SECONDS_MAX 86400.0
+/* Beyond its time an answer is late after so long. */
+#define LATE_US (2 * G_USEC_PER_SEC)
+
+/* What the thread gives away, through a pipe: as whole pointers, which pipe(7) never parts. It does
+ * not touch it again. */
+typedef struct {
+  JsonParser *parser;
+  JsonObject *status; /* the parser's; NULL: *error */
+  GError *error;
+  gint64 at_us;
+} Reading;
+
+typedef struct {
+  char *root;
+  gint64 delay_us;
+  int fd;
+} Reader;
+
+static void reading_free(Reading *reading) {
+  if (reading == NULL)
+    return;
+  g_object_unref(reading->parser);
+  g_clear_error(&reading->error);
+  g_free(reading);
+}
+
+/* By a child: a thread that waits for a stopped daemon would keep this process from ending. If the
+ * child fails, a read of our own tells why. */
+static JsonObject *read_status(const char *root, JsonParser *parser, GError **error) {
+  g_autofree char *path = g_build_filename(root, ".quorumfs", "status.json", NULL), *text = NULL;
+  char *argv[] = {(char *)"/bin/cat", path, NULL};
+  int status = -1;
+  g_spawn_sync(NULL, argv, NULL, G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, &text, NULL, &status,
+               NULL);
+  return status == 0 ? cli_parse_status(text, parser, error) : cli_read_status(root, parser, error);
+}
+
+static gpointer read_again_and_again(gpointer data) {
+  const Reader *reader = data;
+  for (gint64 next_us = g_get_monotonic_time();;) {
+    Reading *reading = g_new0(Reading, 1);
+    reading->parser = json_parser_new();
+    reading->status = read_status(reader->root, reading->parser, &reading->error);
+    const gint64 now_us = reading->at_us = g_get_monotonic_time();
+    if (write(reader->fd, &reading, sizeof reading) != sizeof reading)
+      return NULL;
+    next_us = MAX(next_us + reader->delay_us, now_us); /* no hurry after a late answer */
+    while (g_get_monotonic_time() < next_us)
+      g_usleep((gulong)(next_us - g_get_monotonic_time()));
+  }
+  return NULL;
+}
+
+/* It lives as long as the process. -1: errno. */
+static int start_reader(const char *root, gint64 delay_us) {
+  static Reader reader;
+  int fds[2];
+  if (pipe2(fds, O_CLOEXEC) != 0)
+    return -1;
+  reader = (Reader){.root = g_strdup(root), .delay_us = delay_us, .fd = fds[1]};
+  sigset_t all, before;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &before);
+  g_thread_unref(g_thread_new("reader", read_again_and_again, &reader));
+  pthread_sigmask(SIG_SETMASK, &before, NULL);
+  return fds[0];
+}
+
+typedef struct {
+  TopView view;
+  Reading *former, *now;
+  gboolean live; /* a screen, not frames of text */
+  gint64 delay_us;
+  guint64 left; /* frames */
+} Top;
+
+/* TRUE: there is a new one. */
+static gboolean take_reading(Top *top, int fd) {
+  Reading *reading = NULL;
+  if (read(fd, &reading, sizeof reading) != sizeof reading)
+    return FALSE;
+  reading_free(top->former);
+  top->former = top->now;
+  top->now = reading;
+  top->view.now = reading->status;
+  top->view.former = top->former != NULL ? top->former->status : NULL;
+  top->view.seconds =
+      top->former != NULL ? (double)(reading->at_us - top->former->at_us) / G_USEC_PER_SEC : 0;
+  return TRUE;
+}
+
+static gboolean print_frame(GPtrArray *lines) {
+  g_autoptr(GString) text = g_string_new(NULL);
+  for (guint i = 0; i < lines->len; i++) {
+    const TopLine *line = g_ptr_array_index(lines, i);
+    g_string_append_printf(text, "%s%s\n", line->text, line->beside != NULL ? line->beside : "");
+  }
+  g_string_append_c(text, '\n');
+  return cli_print(text->str);
+}
+
+/* FALSE: nobody reads it any more. */
+static gboolean show(Top *top) {
+  const gint64 late_us = g_get_monotonic_time() - top->now->at_us - top->delay_us;
+  const int age_s = (int)((late_us + top->delay_us) / G_USEC_PER_SEC);
+  g_autofree char *notice =
+      late_us >= LATE_US
+          ? g_strdup_printf("the daemon does not answer; what follows is %d s old", age_s)
+          : NULL;
+  top->view.notice = notice;
+  top_screen_size(&top->view.width, &top->view.height);
+  if (!top->live)
+    top->view.height = 0;
+  g_autoptr(GPtrArray) lines = top_frame_new(&top->view);
+  top->view.notice = NULL;
+  if (!top->live)
+    return print_frame(lines);
+  top_screen_draw(lines);
+  return TRUE;
+}
+
+/* FALSE: leave. */
+static gboolean obey_keys(Top *top) {
+  char keys[64];
+  const ssize_t got = read(STDIN_FILENO, keys, sizeof keys);
+  if (got <= 0)
+    return got < 0 && errno == EINTR;
+  for (ssize_t i = 0; i < got; i++) {
+    if (keys[i] == 'q' || keys[i] == 'Q' || keys[i] == 4 /* Ctrl-D */)
+      return FALSE;
+    if (keys[i] == 's')
+      top->view.sort = (top->view.sort + 1) % TOP_SORTS;
+    else if (keys[i] == 'h' || keys[i] == '?')
+      top->view.help = !top->view.help;
+  }
+  return TRUE;
+}
+
+/* *error: the store cannot be read any more. */
+static gboolean run(Top *top, int fd, GError **error) {
+  const int keys = top->live && isatty(STDIN_FILENO) ? STDIN_FILENO : -1;
+  struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = keys, .events = POLLIN}};
+  while (top->left > 0) {
+    const int ready = poll(fds, 2, 1000);
+    if (ready < 0 && errno != EINTR)
+      return FALSE;
+    if (ready > 0 && fds[1].revents != 0 && !obey_keys(top))
+      return TRUE;
+    const gboolean fresh = ready > 0 && fds[0].revents != 0 && take_reading(top, fd);
+    if (fresh && top->now->status == NULL) {
+      g_propagate_error(error, g_steal_pointer(&top->now->error));
+      return FALSE;
+    }
+    if (top->now == NULL || (!top->live && (!fresh || top->former == NULL)))
+      continue; /* a frame of text tells what happened between two readings */
+    if (!show(top))
+      return FALSE;
+    top->left -= top->live ? 0 : 1;
+  }
+  return TRUE;
+}
+
+static int top_of(const char *root, double seconds, guint64 count, gboolean counted) {
+  Top top = {
+      .view = {.mountpoint = root},
+      .live = !counted && top_screen_is_there(),
+      .delay_us = (gint64)(seconds * G_USEC_PER_SEC),
+      .left = count,
+  };
+  const int fd = start_reader(root, top.delay_us);
+  if (fd < 0) {
+    cli_error("top: %s", g_strerror(errno));
+    return CLI_FAILED;
+  }
+  GError *error = NULL;
+  if (top.live)
+    top_screen_enter();
+  const gboolean done = run(&top, fd, &error);
+  if (top.live)
+    top_screen_leave();
+  if (error != NULL) {
+    cli_error("top: the store cannot be read any more: %s", error->message);
+    g_error_free(error);
+  }
+  reading_free(top.former);
+  reading_free(top.now);
+  return done ? CLI_OK : CLI_FAILED;
+}
+
+static gboolean parse_seconds(const char *text, double *out) {
+  char *end = NULL;
+  *out = text != NULL ? g_ascii_strtod(text, &end) : 1;
+  if (text == NULL || ((g_ascii_isdigit(*text) || *text == '.') && *end == '\0' &&
+                       *out >= SECONDS_MIN && *out <= SECONDS_MAX))
+    return TRUE;
+  cli_error("top: --delay %s: not a number of seconds from 0.1 to 86400", text);
+  return FALSE;
+}
+
+int cli_top(int argc, char **argv) {
+  g_autofree char *delay = NULL, *count = NULL;
+  const GOptionEntry entries[] = {
+      {"delay", 'd', 0, G_OPTION_ARG_FILENAME, &delay, "time between two looks (default: 1)",
+       "SECONDS"},
+      {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count,
+       "print so many frames as plain text, and end", "N"},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "[PATH]",
+      .summary =
+          "Shows what the store that PATH lies in does (default: as for status), again each "
+          "second: is it\n"
+          "healthy, repairs under way, operations a second and how long they take, the nodes, and, "
+          "to who\n"
+          "mounted the store and root, the busiest keys.\n"
+          "Keys: q leaves, s sorts the nodes by something else, h explains the columns.\n"
+          "Where there is no screen (a pipe, TERM=dumb) it prints a frame of plain text each time. "
+          "NO_COLOR is\n"
+          "respected.\n"
+          "Exit status: 0 left, or all frames printed; 1 the store cannot be read; 2 wrong usage.",
+      .min = 0,
+      .max = 1,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  double seconds;
+  guint64 frames = G_MAXUINT64;
+  if (!parse_seconds(delay, &seconds))
+    return CLI_USAGE;
+  if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &frames, NULL)) {
+    cli_error("top: --count %s: not a number from 1 on", count);
+    return CLI_USAGE;
+  }
+  g_autofree char *path = arguments[0] != NULL ? g_strdup(arguments[0]) : cli_choose_mount("top");
+  g_autofree char *root = NULL;
+  if (path == NULL || !cli_answers("top", path) || !cli_find_mount(path, TRUE, &root, NULL))
+    return CLI_FAILED;
+  return top_of(root, seconds, frames, count != NULL);
+}

@@ -1,0 +1,398 @@
+/* frame.c - see frame.h. */
+#include "fs/cli/top/frame.h"
+
+#include "fs/control/status/verdict.h"
+#include "fs/util/printable.h"
+#include "fs/util/shell.h"
+
+#include <string.h>
+
+/* From so many columns on the busiest keys are beside the rest, and not below it. */
+#define BESIDE_WIDTH 130
+#define LEFT_WIDTH 80
+
+/* ---- lines ---- */
+
+static void line_free(gpointer data) {
+  TopLine *line = data;
+  g_free(line->text);
+  g_free(line->beside);
+  g_free(line);
+}
+
+static GPtrArray *lines_new(void) {
+  return g_ptr_array_new_with_free_func(line_free);
+}
+
+static guint width_of(gunichar c) {
+  return g_unichar_iszerowidth(c) ? 0 : g_unichar_iswide(c) ? 2 : 1;
+}
+
+/* Cuts `text` to `width` columns; *out_used: how many it takes. */
+static char *fit(const char *text, guint width, guint *out_used) {
+  g_autofree char *valid = g_utf8_make_valid(text, -1);
+  g_strdelimit(qfs_printable(valid), "\n\t", '?');
+  const char *at = valid;
+  guint used = 0;
+  for (; *at != '\0' && used + width_of(g_utf8_get_char(at)) <= width; at = g_utf8_next_char(at))
+    used += width_of(g_utf8_get_char(at));
+  if (out_used != NULL)
+    *out_used = used;
+  return g_strndup(valid, (gsize)(at - valid));
+}
+
+static void add(GPtrArray *lines, guint width, TopStyle style, const char *format, ...)
+    G_GNUC_PRINTF(4, 5);
+static void add(GPtrArray *lines, guint width, TopStyle style, const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  g_autofree char *text = g_strdup_vprintf(format, arguments);
+  va_end(arguments);
+  TopLine *line = g_new(TopLine, 1);
+  *line = (TopLine){.text = fit(text, width, NULL), .style = style};
+  g_ptr_array_add(lines, line);
+}
+
+/* On as many lines as it takes, broken between words; all but the first begin with two blanks, and
+ * all but the last end with `joint`. */
+static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *joint,
+                     const char *text) {
+  const glong space = (glong)width - (glong)strlen(joint);
+  g_auto(GStrv) words = g_strsplit(text, " ", -1);
+  g_autoptr(GString) line = g_string_new(words[0]);
+  for (char **word = words + 1; words[0] != NULL && *word != NULL; word++) {
+    if (g_utf8_strlen(line->str, -1) + 1 + g_utf8_strlen(*word, -1) > space) {
+      add(lines, width, style, "%s%s", line->str, joint);
+      g_string_printf(line, "  %s", *word);
+    } else {
+      g_string_append_printf(line, " %s", *word);
+    }
+  }
+  add(lines, width, style, "%s", line->str);
+}
+
+/* ---- what status.json says ---- */
+
+static gint64 number(JsonObject *object, const char *name) {
+  return json_object_get_int_member_with_default(object, name, 0);
+}
+
+static const char *text(JsonObject *object, const char *name) {
+  return json_object_get_string_member_with_default(object, name, NULL);
+}
+
+static JsonArray *array(JsonObject *object, const char *name) {
+  JsonNode *node = object != NULL ? json_object_get_member(object, name) : NULL;
+  return node != NULL && JSON_NODE_HOLDS_ARRAY(node) ? json_node_get_array(node) : NULL;
+}
+
+static JsonObject *object_of(JsonObject *object, const char *name) {
+  JsonNode *node = object != NULL ? json_object_get_member(object, name) : NULL;
+  return node != NULL && JSON_NODE_HOLDS_OBJECT(node) ? json_node_get_object(node) : NULL;
+}
+
+/* ---- the head ---- */
+
+static void add_head(GPtrArray *lines, const TopView *view) {
+  g_autoptr(GDateTime) now = g_date_time_new_now_local();
+  g_autofree char *time = g_date_time_format(now, "%H:%M:%S");
+  const char *code = text(view->now, "health");
+  const char *title = g_strcmp0(code, "healthy") == 0    ? "HEALTHY"
+                      : g_strcmp0(code, "degraded") == 0 ? "DEGRADED"
+                                                         : "CANNOT WRITE";
+  const TopStyle style = *title == 'H' ? TOP_GOOD : *title == 'D' ? TOP_WARNING : TOP_BAD;
+  const gboolean has_keys = view->height > 0;
+  add(lines, view->width, TOP_HEADER, "%s  %squorumfs on %s", time,
+      has_keys ? "q leaves, h helps  " : "", view->mountpoint);
+  if (view->notice != NULL) {
+    add(lines, view->width, TOP_BAD, "%s", view->notice);
+    return;
+  }
+  g_autofree char *health = g_strdup_printf("%s: %s", title, text(view->now, "summary"));
+  add_text(lines, view->width, style, "", health);
+  JsonArray *remedies = array(view->now, "remedies");
+  if (remedies == NULL || json_array_get_length(remedies) == 0)
+    return;
+  const guint more = json_array_get_length(remedies) - 1;
+  const char *first = json_array_get_string_element(remedies, 0);
+  g_autofree char *program = qfs_shell_program();
+  g_autofree char *others =
+      more > 0 ? g_strdup_printf(" (and %u more: quorumfs status)", more) : g_strdup("");
+  g_autofree char *remedy = g_strdup_printf("To mend: %s%s", first, others);
+  /* What is copied to a shell stays one command. */
+  add_text(lines, view->width, TOP_PLAIN, g_str_has_prefix(first, program) ? " \\" : "", remedy);
+}
+
+static void append_work(GString *out, const char *format, ...) G_GNUC_PRINTF(2, 3);
+static void append_work(GString *out, const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  g_string_append(out, out->len > 0 ? ", " : "");
+  g_string_append_vprintf(out, format, arguments);
+  va_end(arguments);
+}
+
+static void append_waiting(GString *out, JsonObject *status, const char *name) {
+  if (text(status, name) != NULL)
+    g_string_append_printf(out, " (waits for %s)", text(status, name));
+}
+
+static void add_work(GPtrArray *lines, const TopView *view) {
+  JsonObject *status = view->now;
+  g_autoptr(GString) out = g_string_new(NULL);
+  JsonArray *nodes = array(status, "node");
+  for (guint i = 0; nodes != NULL && i < json_array_get_length(nodes); i++) {
+    JsonObject *node = json_array_get_object_element(nodes, i);
+    if (!json_object_has_member(node, "progress_percent"))
+      continue;
+    g_autofree char *left =
+        control_time_left(json_object_get_int_member_with_default(node, "seconds_left", -1));
+    append_work(out, "node %u %s %d%%", i + 1, text(node, "state"),
+                (int)number(node, "progress_percent"));
+    if (left != NULL)
+      g_string_append_printf(out, " (%s)", left);
+  }
+  if (json_object_get_boolean_member_with_default(status, "moving", FALSE)) {
+    append_work(out, "moving to %d nodes %d%%", (int)number(status, "wanted_nodes"),
+                (int)number(status, "moving_percent"));
+    append_waiting(out, status, "moving_waits_for");
+  }
+  if (json_object_get_boolean_member_with_default(status, "scrub_running", FALSE)) {
+    append_work(out, "comparing replicas %d%%", (int)number(status, "scrub_progress_percent"));
+    append_waiting(out, status, "scrub_waits_for");
+  }
+  if (json_object_get_boolean_member_with_default(status, "gc_running", FALSE))
+    append_work(out, "collecting tombstones");
+  add(lines, view->width, TOP_PLAIN, "repairs: %s", out->len > 0 ? out->str : "none");
+}
+
+/* ---- operations ---- */
+
+/* How many operations took the time `us`. */
+static guint counted_at(JsonArray *times, gint64 us) {
+  for (guint i = 0; times != NULL && i < json_array_get_length(times); i++) {
+    JsonArray *pair = json_array_get_array_element(times, i);
+    if (json_array_get_int_element(pair, 0) == us)
+      return (guint)json_array_get_int_element(pair, 1);
+  }
+  return 0;
+}
+
+/* What `percent` of the operations since the former reading did not exceed; -1: none was timed. */
+static gint64 percentile(JsonArray *former, JsonArray *now, guint percent) {
+  const guint length = now != NULL ? json_array_get_length(now) : 0;
+  g_autofree guint *count = g_new0(guint, length + 1);
+  guint64 all = 0, seen = 0;
+  gint64 us = -1;
+  for (guint i = 0; i < length; i++) {
+    JsonArray *pair = json_array_get_array_element(now, i);
+    count[i] = (guint)json_array_get_int_element(pair, 1) -
+               counted_at(former, json_array_get_int_element(pair, 0));
+    all += count[i];
+  }
+  for (guint i = 0; i < length && seen * 100 < all * percent; i++) {
+    seen += count[i];
+    us = json_array_get_int_element(json_array_get_array_element(now, i), 0);
+  }
+  return us;
+}
+
+static char *duration(gint64 us) {
+  if (us < 0)
+    return g_strdup("-");
+  if (us < 1000)
+    return g_strdup_printf("%d us", (int)us);
+  return us < 1000000 ? g_strdup_printf("%.1f ms", (double)us / 1e3)
+                      : g_strdup_printf("%.1f s", (double)us / 1e6);
+}
+
+static char *rate(double per_second) {
+  return g_strdup_printf(per_second < 9.95 ? "%.1f" : "%.0f", per_second);
+}
+
+static void add_operations(GPtrArray *lines, const TopView *view) {
+  JsonObject *now = object_of(view->now, "operations"),
+             *former = object_of(view->former, "operations");
+  g_autoptr(GList) names = now != NULL ? json_object_get_members(now) : NULL;
+  add(lines, view->width, TOP_HEADER, "%-10s  %9s  %9s  %9s", "operation", "a second", "median",
+      "99%");
+  for (GList *l = names; l != NULL; l = l->next) {
+    JsonObject *kind = object_of(now, l->data), *before = object_of(former, l->data);
+    const guint count =
+        before != NULL ? (guint)number(kind, "count") - (guint)number(before, "count") : 0;
+    JsonArray *times = array(kind, "times_us"), *former_times = array(before, "times_us");
+    g_autofree char *often = before == NULL ? g_strdup("-")
+                             : count == 0   ? g_strdup("0")
+                                            : rate(count / view->seconds);
+    g_autofree char *median = duration(count > 0 ? percentile(former_times, times, 50) : -1);
+    g_autofree char *late = duration(count > 0 ? percentile(former_times, times, 99) : -1);
+    add(lines, view->width, TOP_PLAIN, "%-10s  %9s  %9s  %9s", (const char *)l->data, often, median,
+        late);
+  }
+}
+
+/* ---- nodes ---- */
+
+static gint compare_nodes(gconstpointer a, gconstpointer b, gpointer data) {
+  static const char *const members[TOP_SORTS] = {"node", "lag", "keys", "bytes"};
+  const TopSort sort = *(const TopSort *)data;
+  JsonObject *first = *(JsonObject *const *)a, *second = *(JsonObject *const *)b;
+  gint64 x = number(first, members[sort]), y = number(second, members[sort]);
+  if (sort == TOP_BY_LAG) {
+    x += number(first, "behind");
+    y += number(second, "behind");
+  }
+  if (x == y || sort == TOP_BY_NUMBER) /* the lowest number first, the highest of all else */
+    return number(first, "node") < number(second, "node") ? -1 : 1;
+  return x > y ? -1 : 1;
+}
+
+/* Of a node that is away the keys that it misses: no requests are sent to it. */
+static char *lag_of(JsonObject *node) {
+  if (json_object_get_boolean_member_with_default(node, "in_sync", FALSE))
+    return g_strdup_printf("%" G_GINT64_FORMAT, number(node, "lag"));
+  if (!json_object_has_member(node, "behind"))
+    return g_strdup("-");
+  return g_strdup_printf("%" G_GINT64_FORMAT " keys", number(node, "behind"));
+}
+
+static void add_nodes(GPtrArray *lines, const TopView *view) {
+  JsonArray *nodes = array(view->now, "node");
+  g_autoptr(GPtrArray) sorted = g_ptr_array_new();
+  for (guint i = 0; nodes != NULL && i < json_array_get_length(nodes); i++)
+    g_ptr_array_add(sorted, json_array_get_object_element(nodes, i));
+  TopSort sort = view->sort;
+  g_ptr_array_sort_with_data(sorted, compare_nodes, &sort);
+  static const char *const marks[TOP_SORTS] = {"node", "lag", "keys", "size"};
+  add(lines, view->width, TOP_HEADER, "%-4s  %-16s  %11s  %9s  %10s  %9s  (by %s)", "node", "state",
+      "lag", "keys", "size", "reads in", marks[sort]);
+  for (guint i = 0; i < sorted->len; i++) {
+    JsonObject *node = g_ptr_array_index(sorted, i);
+    const gboolean up = json_object_get_boolean_member_with_default(node, "in_sync", FALSE);
+    g_autofree char *size =
+        g_format_size_full((guint64)number(node, "bytes"), G_FORMAT_SIZE_IEC_UNITS);
+    g_autofree char *lag = lag_of(node);
+    g_autofree char *reads =
+        duration(up && number(node, "read_us") > 0 ? number(node, "read_us") : -1);
+    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING,
+        "%-4d  %-16s  %11s  %9" G_GINT64_FORMAT "  %10s  %9s", (int)number(node, "node"),
+        text(node, "state"), lag, number(node, "keys"), size, reads);
+  }
+}
+
+/* ---- a store in etcd ---- */
+
+static void add_etcd(GPtrArray *lines, const TopView *view) {
+  JsonObject *status = view->now;
+  const gint64 bytes = number(status, "db_bytes"), quota = number(status, "quota_bytes");
+  g_autofree char *reads = duration(number(status, "read_us")),
+                  *writes = duration(number(status, "write_us"));
+  g_autofree char *size = quota > 0
+                              ? g_strdup_printf("%d%% of its quota", (int)(bytes * 100 / quota))
+                              : g_format_size_full((guint64)bytes, G_FORMAT_SIZE_IEC_UNITS);
+  add(lines, view->width, TOP_PLAIN, "etcd: reads in %s, writes in %s, uses %s; lease %.1f s",
+      reads, writes, size, (double)number(status, "lease_left_ms") / 1e3);
+}
+
+static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
+  JsonArray *members = array(view->now, "members"), *hosts = array(view->now, "hosts");
+  add(lines, view->width, TOP_HEADER, "%-11s  %12s  %s", "state", "answers in", "member");
+  for (guint i = 0; i < json_array_get_length(members); i++) {
+    JsonObject *member = json_array_get_object_element(members, i);
+    const gboolean up = text(member, "fault") == NULL;
+    g_autofree char *time = duration(up ? number(member, "answer_us") : -1);
+    add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING, "%-11s  %12s  %s", text(member, "state"),
+        time, text(member, "endpoint"));
+  }
+  add(lines, view->width, TOP_HEADER, "read leases  locked files  host");
+  for (guint i = 0; i < json_array_get_length(hosts); i++) {
+    JsonObject *host = json_array_get_object_element(hosts, i);
+    add(lines, view->width,
+        json_object_get_boolean_member(host, "awaited") ? TOP_WARNING : TOP_PLAIN, "%11d  %12d  %s",
+        (int)number(host, "read_leases"), (int)number(host, "locked_files"), text(host, "name"));
+  }
+}
+
+/* ---- keys ---- */
+
+static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint space) {
+  JsonArray *keys = array(view->now, "busiest");
+  if (keys == NULL) { /* another user's store */
+    add(lines, width, TOP_PLAIN, "the busiest keys are shown to who mounted the store, and root");
+    return;
+  }
+  add(lines, width, TOP_HEADER, "%8s  %s", "a second", "busiest keys");
+  for (guint i = 0; i < json_array_get_length(keys) && i < space; i++) {
+    JsonObject *key = json_array_get_object_element(keys, i);
+    g_autofree char *often = rate(json_object_get_double_member_with_default(key, "per_second", 0));
+    add(lines, width, TOP_PLAIN, "%8s  %s", often, text(key, "key"));
+  }
+}
+
+/* `right` beside the lines from `first` on. */
+static void put_beside(GPtrArray *lines, guint first, GPtrArray *right) {
+  for (guint i = 0; i < right->len; i++) {
+    const TopLine *from = g_ptr_array_index(right, i);
+    while (first + i >= lines->len)
+      add(lines, LEFT_WIDTH, TOP_PLAIN, "%s", "");
+    TopLine *to = g_ptr_array_index(lines, first + i);
+    guint used;
+    g_autofree char *left = fit(to->text, LEFT_WIDTH, &used);
+    g_free(to->text);
+    to->text = g_steal_pointer(&left);
+    to->beside = g_strdup_printf("%*s  %s", (int)(LEFT_WIDTH - used), "", from->text);
+  }
+}
+
+/* ---- the whole ---- */
+
+static void add_help(GPtrArray *lines, guint width) {
+  static const char *const help[] = {
+      "q  leaves      s  sorts the nodes by number, lag, keys, size      h  back",
+      "",
+      "get        opens of a file for reading; what the kernel has cached is not read",
+      "read       reads that the kernel has no copy of",
+      "put        writes, and all else that makes a new version",
+      "sync       fsync: waits for the disks of a majority",
+      "median     half of the operations since the last look took no longer",
+      "99%        all but one of a hundred took no longer",
+      "lag        requests that the node has not answered yet; if it is away, keys that",
+      "           it misses",
+      "reads in   usual time of a read from the node's files",
+      "busiest    gets, puts, deletes and renames of a key, as of the last seconds",
+  };
+  for (gsize i = 0; i < G_N_ELEMENTS(help); i++)
+    add(lines, width, TOP_PLAIN, "%s", help[i]);
+}
+
+GPtrArray *top_frame_new(const TopView *view) {
+  GPtrArray *lines = lines_new();
+  add_head(lines, view);
+  const gboolean is_shared = array(view->now, "members") != NULL;
+  (is_shared ? add_etcd : add_work)(lines, view);
+  add(lines, view->width, TOP_PLAIN, "%s", "");
+  const guint first = lines->len;
+  if (view->help) {
+    add_help(lines, view->width);
+  } else {
+    add_operations(lines, view);
+    add(lines, view->width, TOP_PLAIN, "%s", "");
+    (is_shared ? add_members_and_hosts : add_nodes)(lines, view);
+    const gboolean beside = view->width >= BESIDE_WIDTH;
+    const guint above = beside ? first + 1 : lines->len + 2; /* lines that the keys cannot have */
+    const guint space = view->height == 0      ? TOP_KEYS_PLAIN
+                        : view->height > above ? view->height - above
+                                               : 0;
+    g_autoptr(GPtrArray) keys = lines_new();
+    add_keys(keys, view, beside ? view->width - LEFT_WIDTH - 2 : view->width, space);
+    if (beside) {
+      put_beside(lines, first, keys);
+    } else {
+      add(lines, view->width, TOP_PLAIN, "%s", "");
+      g_ptr_array_extend_and_steal(lines, g_steal_pointer(&keys));
+    }
+  }
+  if (view->height > 0 && lines->len > view->height)
+    g_ptr_array_set_size(lines, (gint)view->height);
+  return lines;
+}

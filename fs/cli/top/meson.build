@@ -1,0 +1,5 @@
+program_sources += files(
+  'command.c',
+  'frame.c',
+  'screen.c',
+)

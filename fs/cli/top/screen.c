@@ -1,0 +1,153 @@
+/* screen.c - see screen.h. The commands are those of ECMA-48, which every terminal in use
+ * has, and xterm's 1049. */
+#include "fs/cli/top/screen.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <termios.h>
+#include <unistd.h>
+
+static const char enter_text[] = "\033[?1049h\033[?25l",
+                  leave_text[] = "\033[0m\033[?25h\033[?1049l";
+
+static struct termios former, own; /* constant while `has_keys` */
+static volatile sig_atomic_t entered, has_keys;
+static volatile sig_atomic_t disturbed; /* the screen may show something else than what was drawn */
+static GPtrArray *shown;                /* of char *: its lines */
+static gboolean plain;                  /* no colours */
+
+gboolean top_screen_is_there(void) {
+  const char *terminal = g_getenv("TERM");
+  return isatty(STDOUT_FILENO) && terminal != NULL && *terminal != '\0' &&
+         strcmp(terminal, "dumb") != 0;
+}
+
+void top_screen_size(guint *out_width, guint *out_height) {
+  struct winsize size;
+  const gboolean known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0;
+  guint64 columns = 0;
+  const char *given = g_getenv("COLUMNS");
+  if (given == NULL || !g_ascii_string_to_unsigned(given, 10, 20, 10000, &columns, NULL))
+    columns = 80;
+  *out_width = known ? size.ws_col : (guint)columns;
+  *out_height = known ? size.ws_row : 0;
+}
+
+/* ---- what signal handlers may call ---- */
+
+static void write_all(const char *text, gsize len) {
+  while (len > 0) {
+    const ssize_t put = write(STDOUT_FILENO, text, len);
+    if (put <= 0 && errno != EINTR)
+      return;
+    text += MAX(put, 0);
+    len -= (gsize)MAX(put, 0);
+  }
+}
+
+static void switch_on(void) {
+  entered = 1;
+  disturbed = 1;
+  if (has_keys)
+    tcsetattr(STDIN_FILENO, TCSANOW, &own);
+  write_all(enter_text, sizeof enter_text - 1);
+}
+
+static void switch_off(void) {
+  if (!entered)
+    return;
+  entered = 0;
+  write_all(leave_text, sizeof leave_text - 1);
+  if (has_keys)
+    tcsetattr(STDIN_FILENO, TCSANOW, &former);
+}
+
+/* The signal then does what it would have done. */
+static void restore_and_raise(int number) {
+  const int saved = errno;
+  const gboolean shows = entered;
+  struct sigaction usual = {.sa_handler = SIG_DFL}, ours;
+  sigset_t set;
+  switch_off();
+  sigaction(number, &usual, &ours);
+  sigemptyset(&set);
+  sigaddset(&set, number);
+  raise(number);
+  sigprocmask(SIG_UNBLOCK, &set, NULL);
+  sigaction(number, &ours, NULL); /* stopped, and going on */
+  if (shows)
+    switch_on();
+  errno = saved;
+}
+
+static void note_size(int number) {
+  disturbed = 1;
+}
+
+/* ---- life ---- */
+
+void top_screen_enter(void) {
+  static const int signals[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
+                                SIGALRM, SIGUSR1, SIGUSR2, SIGABRT, SIGSEGV,
+                                SIGBUS,  SIGFPE,  SIGILL,  SIGXCPU, SIGTSTP};
+  const char *no_colour = g_getenv("NO_COLOR");
+  plain = no_colour != NULL && *no_colour != '\0';
+  shown = g_ptr_array_new_with_free_func(g_free);
+  has_keys = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &former) == 0;
+  own = former;
+  own.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
+  own.c_cc[VMIN] = 1;
+  own.c_cc[VTIME] = 0;
+  struct sigaction action = {.sa_handler = restore_and_raise};
+  sigfillset(&action.sa_mask);
+  for (gsize i = 0; i < G_N_ELEMENTS(signals); i++) {
+    struct sigaction before;
+    /* as nohup(1) wants it */
+    if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
+      sigaction(signals[i], &action, NULL);
+  }
+  action.sa_handler = note_size;
+  sigaction(SIGWINCH, &action, NULL);
+  switch_on();
+}
+
+void top_screen_leave(void) {
+  switch_off();
+  g_clear_pointer(&shown, g_ptr_array_unref);
+}
+
+/* ---- drawing ---- */
+
+static char *styled(const TopLine *line) {
+  static const char *const codes[] = {[TOP_PLAIN] = "",
+                                      [TOP_HEADER] = "\033[1m",
+                                      [TOP_GOOD] = "\033[32m",
+                                      [TOP_WARNING] = "\033[33m",
+                                      [TOP_BAD] = "\033[1;31m"};
+  const gboolean bare = plain || line->style == TOP_PLAIN;
+  return g_strconcat(bare ? "" : codes[line->style], line->text, bare ? "" : "\033[0m",
+                     line->beside, NULL);
+}
+
+void top_screen_draw(GPtrArray *lines) {
+  g_autoptr(GString) out = g_string_new(NULL);
+  if (disturbed) {
+    disturbed = 0;
+    g_ptr_array_set_size(shown, 0);
+    g_string_append(out, "\033[2J");
+  }
+  for (guint i = 0; i < MAX(lines->len, shown->len); i++) {
+    g_autofree char *line = i < lines->len ? styled(g_ptr_array_index(lines, i)) : g_strdup("");
+    if (i >= shown->len)
+      g_ptr_array_add(shown, g_strdup(""));
+    if (strcmp(line, g_ptr_array_index(shown, i)) == 0)
+      continue;
+    g_string_append_printf(out, "\033[%u;1H\033[K%s", i + 1, line);
+    g_free(shown->pdata[i]);
+    shown->pdata[i] = g_steal_pointer(&line);
+  }
+  write_all(out->str, out->len);
+}

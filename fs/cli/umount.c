@@ -1,0 +1,213 @@
+/* umount.c - quorumfs umount: unmounts, and returns when the daemon has closed the store, so
+ * that the next mount of the same store does not find it locked. */
+#include "fs/cli/cli.h"
+#include "fs/daemon/ephemeral.h"
+#include "fs/daemon/mount_users.h"
+#include "fs/daemon/mountpoint.h"
+#include "fs/daemon/options.h"
+#include "fs/daemon/remount.h"
+#include "fs/daemon/watchdog.h"
+#include "fs/util/shell.h"
+#include "storage/files/exiting_process.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define EXIT_WAIT_MS 30000
+#define LOOK_MS 200
+#define ETCD_ENDS_MS 10000
+#define BUSY_PATIENCE_US (100 * 1000)
+#define WATCHERS_PATIENCE_US (10 * G_USEC_PER_SEC)
+
+/* A descriptor that becomes readable when the process ends; -1: it has ended, or is not visible
+ * here. */
+static int watch_process(int pid) {
+  if (pid <= 0)
+    return -1;
+  return (int)syscall(SYS_pidfd_open, pid, 0);
+}
+
+/* FALSE: an error was printed. */
+static gboolean wait_for_end(int pidfd, const char *path, int pid) {
+  struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
+  const gint64 until_us = g_get_monotonic_time() + (gint64)EXIT_WAIT_MS * 1000;
+  int result = 0;
+  while (result != 1 && g_get_monotonic_time() < until_us && !qfs_process_is_dying(pid))
+    result = poll(&poll_fd, 1, LOOK_MS);
+  if (result != 1)
+    result = poll(&poll_fd, 1, LOOK_MS); /* mostly its other threads end in this moment */
+  if (result != 1 && qfs_process_is_dying(pid)) {
+    cli_error("%s: unmounted, and the store is closed but for a node whose disk does not answer: "
+              "process %d ends when it does",
+              path, pid);
+    return TRUE;
+  }
+  if (result != 1)
+    cli_error("%s: unmounted, but its daemon (process %d) is still closing the store", path, pid);
+  return result == 1;
+}
+
+/* Whoever just looks at the mount, such as df(1), holds it busy for a moment. If then only
+ * 'quorumfs watch' does, that ends. */
+static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError **error) {
+  const char *path = mount->path;
+  gint64 until_us = g_get_monotonic_time() + BUSY_PATIENCE_US;
+  gboolean has_asked = FALSE;
+  for (;;) {
+    GError *failure = NULL;
+    if (qfs_mountpoint_unmount(path, lazy, &failure))
+      return TRUE;
+    const gboolean is_busy =
+        g_error_matches(failure, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY);
+    if (is_busy && !has_asked && g_get_monotonic_time() > until_us) {
+      has_asked = TRUE;
+      until_us += qfs_mount_end_watchers(mount->minor) ? WATCHERS_PATIENCE_US : 0;
+    }
+    if (!is_busy || g_get_monotonic_time() > until_us) {
+      g_propagate_error(error, failure);
+      return FALSE;
+    }
+    g_error_free(failure);
+    g_usleep(10000);
+  }
+}
+
+static void tell_users(const QfsMount *mount) {
+  g_autoptr(QfsMount) inner = qfs_mounts_find_in(mount);
+  if (inner != NULL) {
+    cli_error("%s: %s is mounted in it; unmount that first", mount->path, inner->path);
+    return;
+  }
+  g_autofree char *users = qfs_mount_users(mount->minor);
+  g_autofree char *path = qfs_shell_word(mount->path);
+  g_autofree char *program = qfs_shell_program();
+  cli_error("%s: is in use by %s; '%s umount --lazy %s' detaches it all the same", mount->path,
+            users != NULL ? users : "a process that this user may not see", program, path);
+}
+
+/* The daemon serves as long as any mount namespace has the mount. All mounts of etcd have one
+ * source, so what is found may be a new one with the same device number. Then the daemon ends. */
+static gboolean tell_elsewhere(const QfsMount *mount, int pidfd, int daemon_pid) {
+  g_autofree char *there = NULL;
+  int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
+  struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
+  if (pid == 0 || (qfs_mount_is_etcd(mount) && poll(&daemon, 1, ETCD_ENDS_MS) > 0))
+    return FALSE;
+  /* Nobody is to write to the bare mountpoint. Its removal detaches what others have there. */
+  qfs_mountpoint_remove_marked(mount->path);
+  g_clear_pointer(&there, g_free);
+  if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)
+    return FALSE;
+  g_autofree char *path = qfs_shell_word(there);
+  cli_error("%s: unmounted here, but another mount namespace, that of process %d, still has it; "
+            "'nsenter -t %d -m umount %s' ends that, and so does 'kill %d'",
+            mount->path, pid, pid, path, daemon_pid);
+  return TRUE;
+}
+
+/* A plain mount would take the default store. What a killed daemon left of an ephemeral one is
+ * removed by the next. */
+static gboolean must_be_named(const QfsMount *mount) {
+  if (qfs_mount_is_etcd(mount))
+    return !qfs_temporary_has(mount->path);
+  g_autofree char *usual = qfs_options_default_store(),
+                  *conf = g_build_filename(mount->source, "store.conf", NULL);
+  return g_path_is_absolute(mount->source) && strcmp(mount->source, usual) != 0 &&
+         access(conf, F_OK) == 0 && !qfs_temporary_has(mount->source);
+}
+
+static void tell_remount(const QfsMount *mount, const char *options) {
+  if (!must_be_named(mount))
+    return;
+  g_autofree char *command = qfs_remount_command_with(mount, options),
+                  *line = g_strdup_printf("mount again with: %s\n", command);
+  cli_print(line);
+}
+
+static int unmount(const QfsMount *mount, gboolean lazy) {
+  const char *path = mount->path;
+  const gboolean answers = cli_answers("umount", path);
+  if (!answers && !lazy)
+    return CLI_FAILED;
+  const gboolean stale = answers && qfs_mountpoint_is_dead(path);
+  /* The kernel would detach the mount, and the overlay would keep the daemon at work. */
+  g_autoptr(QfsMount) overlay = lazy || stale ? NULL : qfs_mounts_find_overlay(mount);
+  if (overlay != NULL) {
+    cli_error("%s: the overlay at %s has a layer in it; unmount that first", path, overlay->path);
+    return CLI_FAILED;
+  }
+  g_autofree char *options = qfs_remount_options(mount); /* of etcd they go with the mount */
+  int pid = 0;
+  if (answers && !stale)
+    cli_read_daemon(path, &pid, NULL);
+  const int pidfd = watch_process(pid);
+  g_autoptr(GError) error = NULL;
+  int status = CLI_OK;
+  if (!unmount_patiently(mount, lazy || stale, &error)) {
+    status = CLI_FAILED;
+    if (g_error_matches(error, QFS_MOUNTPOINT_ERROR, QFS_MOUNTPOINT_ERROR_BUSY))
+      tell_users(mount);
+    else
+      cli_error("%s", error->message);
+  } else if (pidfd >= 0 && !lazy &&
+             (tell_elsewhere(mount, pidfd, pid) || !wait_for_end(pidfd, path, pid))) {
+    status = CLI_FAILED;
+  }
+  if (pidfd >= 0)
+    close(pidfd);
+  if (status == CLI_OK && stale)
+    qfs_mountpoint_remove_marked(path);
+  if (status == CLI_OK && stale && qfs_mount_is_etcd(mount))
+    qfs_remount_forget(path, qfs_remount_daemon(mount));
+  if (status == CLI_OK && !lazy)
+    tell_remount(mount, options);
+  return status;
+}
+
+/* This command may have been started in the mount, and would keep it in use by that alone. */
+static void leave_mount(void) {
+  const int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
+  if (chdir("/") != 0 || nothing < 0)
+    return; /* it is told who uses the mount */
+  dup2(nothing, STDIN_FILENO);
+  close(nothing);
+}
+
+int cli_umount(int argc, char **argv) {
+  gboolean lazy = FALSE;
+  const GOptionEntry entries[] = {
+      {"lazy", 'l', 0, G_OPTION_ARG_NONE, &lazy,
+       "detach although files are open; the daemon ends when the last is closed", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "MOUNTPOINT",
+      .summary = "Unmounts the store and returns when it is closed. Also "
+                 "removes what a crashed daemon left mounted, and ends 'quorumfs watch'.\n"
+                 "Of a store that is not the default one it tells how to mount it again.\n"
+                 "Exit status: 0 unmounted, 1 not, 2 wrong usage.",
+      .min = 1,
+      .max = 1,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  qfs_rescue_mounts();
+  g_autofree char *path = qfs_mountpoint_resolve(arguments[0]);
+  g_autoptr(QfsMount) mount = qfs_mounts_find(path);
+  if (!qfs_mount_is_ours(mount)) {
+    cli_error("%s: no quorumfs store is mounted there", path);
+    return CLI_FAILED;
+  }
+  if (geteuid() != 0 && mount->uid != geteuid()) {
+    cli_error("%s: only the user who mounted the store, and root, may unmount it", path);
+    return CLI_FAILED;
+  }
+  leave_mount();
+  return unmount(mount, lazy);
+}

@@ -1,0 +1,473 @@
+/* command.c - quorumfs undelete: finds the moment, and tells what fs/undelete brings back. */
+#include "fs/cli/cli.h"
+#include "fs/cli/undelete/restore.h"
+#include "fs/util/printable.h"
+#include "fs/util/shell.h"
+#include "fs/util/snapshot_name.h"
+#include "storage/record/record.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+
+typedef struct {
+  const char *path; /* as it was given */
+  char *at;
+  GHashTable *moments; /* mountpoint -> the moment that --at meant there for an earlier path */
+  const char *into;
+  gboolean json;
+  char *root, *key;
+  char *target; /* what the paths of the restore are relative to */
+  gboolean lacked_room;
+  GString *stays; /* members of a JSON array */
+} Undelete;
+
+static void undelete_clear(Undelete *u) {
+  g_free(u->at);
+  g_free(u->root);
+  g_free(u->key);
+  g_free(u->target);
+  g_string_free(u->stays, TRUE);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
+
+static void append_json_text(GString *out, const char *text) {
+  g_autofree char *valid = g_utf8_make_valid(text, -1);
+  cli_json_append(out, valid, strlen(valid));
+}
+
+static int fail(const Undelete *u, const char *what, int error) {
+  if (error == EOPNOTSUPP && cli_is_shared(u->root))
+    cli_fail(CLI_CODE_UNSUPPORTED, "undelete: " QFS_NO_PAST);
+  else
+    cli_fail(cli_code(error), "undelete: %s: %s", what,
+             error == ESTALE ? "its moment has ended meanwhile" : g_strerror(error));
+  return CLI_FAILED;
+}
+
+/* ---- moments ---- */
+
+/* A directory of the moment that --at names. -1: errno. */
+static int open_moment(const Undelete *u, const char *when) {
+  g_autofree char *snapshot =
+                      g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, when, NULL),
+                  *automatic = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, when, NULL);
+  const int fd = open(snapshot, OPEN_DIRECTORY);
+  return fd >= 0 || errno != ENOENT ? fd : open(automatic, OPEN_DIRECTORY);
+}
+
+/* The directory that the key was in, by no symbolic link; takes `moment` over. -1: errno. */
+static int open_parent(int moment, const char *key) {
+  g_auto(GStrv) way = g_strsplit(key, "/", -1);
+  int fd = moment;
+  for (guint i = 0; fd >= 0 && way[i] != NULL && way[i + 1] != NULL; i++) {
+    const int next = openat(fd, way[i], OPEN_DIRECTORY | O_NOFOLLOW);
+    const int error = errno == ENOTDIR || errno == ELOOP ? ENOENT : errno;
+    close(fd);
+    fd = next;
+    errno = error;
+  }
+  return fd;
+}
+
+static const char *name_of(const char *key) {
+  const char *slash = strrchr(key, '/');
+  return slash != NULL ? slash + 1 : key[0] != '\0' ? key : ".";
+}
+
+/* Adds the names below a directory to *n. 0 or an errno. */
+static int count_names(int parent, const char *name, guint64 *n) {
+  const int fd = openat(parent, name, OPEN_DIRECTORY | O_NOFOLLOW);
+  DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
+  if (entries == NULL)
+    return errno;
+  int error = 0;
+  const struct dirent *entry;
+  while (error == 0 && (errno = 0, entry = readdir(entries)) != NULL) {
+    if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
+      continue;
+    ++*n;
+    if (entry->d_type == DT_DIR)
+      error = count_names(fd, entry->d_name, n);
+  }
+  error = error != 0 ? error : errno;
+  closedir(entries);
+  return error;
+}
+
+/* What the key was at a moment. With `out_names`, of a directory also the number of names below it.
+ * 0 or an errno. */
+static int look_at(const Undelete *u, const char *when, struct stat *out, guint64 *out_names) {
+  const int parent = open_parent(open_moment(u, when), u->key);
+  if (parent < 0)
+    return errno;
+  int error = fstatat(parent, name_of(u->key), out, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+  if (error == 0 && out_names != NULL && S_ISDIR(out->st_mode))
+    error = count_names(parent, name_of(u->key), out_names);
+  close(parent);
+  return error;
+}
+
+static const char *time_of(JsonArray *moments, guint i) {
+  return json_object_get_string_member(json_array_get_object_element(moments, i), "time");
+}
+
+static const char *snapshot_of(JsonArray *moments, guint i) {
+  return json_object_get_string_member_with_default(json_array_get_object_element(moments, i),
+                                                    "snapshot", NULL);
+}
+
+/* What --at calls it. */
+static const char *when_of(JsonArray *moments, guint i) {
+  return snapshot_of(moments, i) != NULL ? snapshot_of(moments, i) : time_of(moments, i);
+}
+
+static void append_moment(const Undelete *u, GString *out, JsonArray *moments, guint i, guint64 n) {
+  const char *snapshot = snapshot_of(moments, i);
+  if (!u->json) {
+    g_autofree char *name = qfs_shell_word(when_of(moments, i));
+    g_string_append_printf(out, "%s  %10" G_GUINT64_FORMAT "%s%s\n", time_of(moments, i), n,
+                           snapshot != NULL ? "  snapshot " : "", snapshot != NULL ? name : "");
+    return;
+  }
+  g_string_append_printf(out, "%s{\"time\": \"%s\", \"names\": %" G_GUINT64_FORMAT ", \"at\": ",
+                         out->str[out->len - 1] == '[' ? "" : ", ", time_of(moments, i), n);
+  append_json_text(out, when_of(moments, i));
+  g_string_append_c(out, '}');
+}
+
+static int list_moments(const Undelete *u, JsonArray *moments) {
+  g_autoptr(GString) out = g_string_new(u->json ? "{\"command\": \"undelete\", \"moments\": ["
+                                                : "moment                     names\n");
+  for (guint i = 0; i < json_array_get_length(moments); i++) {
+    struct stat st;
+    guint64 names = 0;
+    const int error = look_at(u, when_of(moments, i), &st, &names);
+    if (error == 0)
+      append_moment(u, out, moments, i, names);
+    else if (error != ENOENT && error != ESTALE)
+      fail(u, when_of(moments, i), error);
+  }
+  cli_print(u->json ? g_string_append(out, "]}\n")->str : qfs_printable(out->str));
+  cli_fail(CLI_CODE_USAGE, "undelete: %s is a tree: choose one of these moments with --at",
+           u->path);
+  return CLI_USAGE;
+}
+
+static gboolean is_same_time(struct timespec a, struct timespec b) {
+  return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* Has the file at `path` the bytes that the key had at the moment `when`? FALSE also if either can't be read. */
+static gboolean has_bytes_of(const Undelete *u, const char *path, const char *when) {
+  static char then[1 << 17], now[sizeof then];
+  const int parent = open_parent(open_moment(u, when), u->key);
+  const int old = parent >= 0 ? openat(parent, name_of(u->key), O_RDONLY | O_CLOEXEC) : -1;
+  const int living = open(path, O_RDONLY | O_CLOEXEC);
+  gssize len;
+  while ((len = read(old, then, sizeof then)) > 0 && read(living, now, (gsize)len) == len &&
+         memcmp(then, now, (gsize)len) == 0)
+    ;
+  const int fds[] = {parent, old, living};
+  for (gsize i = 0; i < G_N_ELEMENTS(fds); i++)
+    if (fds[i] >= 0)
+      close(fds[i]);
+  return len == 0;
+}
+
+/* Who asks for a file --into another place wants another version than the living one. Anybody can set a file's mtime, but not its ctime. */
+static gboolean is_as_now(const Undelete *u, const char *when, const struct stat *then) {
+  g_autofree char *path = g_build_filename(u->root, u->key, NULL);
+  struct stat now;
+  if (u->into == NULL || lstat(path, &now) != 0 || now.st_size != then->st_size ||
+      !is_same_time(now.st_mtim, then->st_mtim))
+    return FALSE;
+  return is_same_time(now.st_ctim, then->st_ctim) || !S_ISREG(now.st_mode) ||
+         !S_ISREG(then->st_mode) || has_bytes_of(u, path, when);
+}
+
+/* Sets u->at to the newest moment that has the key, unless it is a tree there. */
+static int choose_moment(Undelete *u) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  g_autoptr(GError) error = NULL;
+  JsonObject *status = cli_read_status(u->root, parser, &error);
+  if (status == NULL || !json_object_has_member(status, "moments")) {
+    cli_fail(CLI_CODE_FAILED, "undelete: %s", error != NULL ? error->message : "no past is kept");
+    return CLI_FAILED;
+  }
+  JsonArray *moments = json_object_get_array_member(status, "moments");
+  for (guint i = json_array_get_length(moments); i-- > 0;) {
+    struct stat st;
+    const int failure = look_at(u, when_of(moments, i), &st, NULL);
+    if (failure == ENOENT || failure == ESTALE)
+      continue;
+    if (failure != 0)
+      return fail(u, u->path, failure);
+    if (S_ISDIR(st.st_mode))
+      return list_moments(u, moments);
+    const gboolean is_other = !is_as_now(u, when_of(moments, i), &st);
+    if (is_other || u->at == NULL) {
+      g_free(u->at);
+      u->at = g_strdup(when_of(moments, i));
+    }
+    if (is_other)
+      break;
+  }
+  if (u->at != NULL)
+    return CLI_OK;
+  if (json_array_get_length(moments) > 0)
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: no moment has it; the oldest that is kept is of %s",
+             u->path, time_of(moments, 0));
+  else
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: the store keeps no moment%s", u->path,
+             json_object_get_int_member(status, "history_s") == 0 ? " (history=0)" : " at present");
+  return CLI_FAILED;
+}
+
+/* ---- bringing it back ---- */
+
+static void tell_stays(const char *path, gpointer data) {
+  Undelete *u = data;
+  g_autofree char *whole = g_build_filename(u->target, path, NULL);
+  if (u->json) {
+    append_json_text(g_string_append(u->stays, u->stays->len > 0 ? ", " : ""), whole);
+    return;
+  }
+  g_autofree char *quoted = qfs_shell_word(whole);
+  printf("is there and stays: %s\n", qfs_printable(quoted));
+}
+
+static void tell_failed(const char *path, int error, gpointer data) {
+  Undelete *u = data;
+  g_autofree char *whole = g_build_filename(u->target, path, NULL);
+  u->lacked_room |= error == ENOSPC;
+  fail(u, whole, error);
+}
+
+static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
+  g_autoptr(GString) out = g_string_new(NULL);
+  if (u->json) {
+    append_json_text(g_string_append(out, "{\"command\": \"undelete\", \"at\": "), u->at);
+    g_string_append_printf(out,
+                           ", \"restored\": %" G_GUINT64_FORMAT ", \"failed\": %" G_GUINT64_FORMAT
+                           ", \"stayed\": [%s]}\n",
+                           counts->restored, counts->failed, u->stays->str);
+  } else {
+    g_string_printf(out,
+                    "%" G_GUINT64_FORMAT " brought back from %s, %" G_GUINT64_FORMAT
+                    " there already, %" G_GUINT64_FORMAT " failed\n",
+                    counts->restored, qfs_printable(u->at), counts->stayed, counts->failed);
+  }
+  return cli_print(out->str) && counts->failed == 0 ? CLI_OK : CLI_FAILED;
+}
+
+static volatile sig_atomic_t stopped_by;
+
+static void note_signal(int number) {
+  stopped_by = number;
+}
+
+/* So that what is done gets its name, and no draft is left. */
+static void stop_at_signals(void) {
+  static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE};
+  const struct sigaction action = {.sa_handler = note_signal, .sa_flags = SA_RESTART};
+  for (gsize i = 0; i < G_N_ELEMENTS(numbers); i++) {
+    struct sigaction before;
+    if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
+      sigaction(numbers[i], &action, NULL);
+  }
+}
+
+/* Who asks for a file --into a place wants that version there, and not just some file. */
+static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
+  struct stat st;
+  if (fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) ||
+      fstatat(what->to, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0)
+    return FALSE;
+  cli_fail(cli_code(EEXIST), "undelete: %s has a '%s' already: choose another directory", u->target,
+           what->path);
+  return TRUE;
+}
+
+static int restore(Undelete *u) {
+  QfsRestore what = {.stays = tell_stays, .failed = tell_failed, .data = u, .stop = &stopped_by};
+  u->target = g_strdup(u->into != NULL ? u->into : u->root);
+  what.to = open(u->target, OPEN_DIRECTORY);
+  if (what.to < 0)
+    return fail(u, u->target, errno);
+  const int moment = open_moment(u, u->at); /* while it is open, it does not give way */
+  const gboolean is_by_name = u->into != NULL && u->key[0] != '\0';
+  what.from = moment < 0 ? -1 : open_parent(dup(moment), is_by_name ? u->key : "");
+  what.path = is_by_name ? name_of(u->key) : u->key;
+  int status = what.from < 0 ? fail(u, u->at, errno) : CLI_OK;
+  if (status == CLI_OK && is_by_name && is_name_taken(u, &what))
+    status = CLI_FAILED;
+  if (status == CLI_OK) {
+    stop_at_signals();
+    const QfsRestoreCounts counts = qfs_restore(&what);
+    status = print_counts(u, &counts);
+  }
+  if (what.from >= 0)
+    close(what.from);
+  if (stopped_by != 0) {
+    cli_fail(CLI_CODE_FAILED, "undelete: interrupted; run it again for the rest");
+    status = CLI_FAILED;
+  }
+  if (u->lacked_room && !u->json)
+    cli_error("undelete: the disk is full, and the next write may end automatic moments: bring the "
+              "rest to another disk now, with --into");
+  if (moment >= 0)
+    close(moment);
+  close(what.to);
+  return status;
+}
+
+/* Has the moment of --at the key? */
+static int check_moment(const Undelete *u) {
+  gint64 time_s;
+  const int fd = open_moment(u, u->at);
+  if (fd < 0 && errno != ENOENT)
+    return fail(u, u->at, errno);
+  if (fd < 0 && !qfs_moment_time_parse(u->at, 0, &time_s)) {
+    cli_fail(CLI_CODE_USAGE,
+             "undelete: --at: '%s' is no snapshot, and no time such as -1h or 2026-12-18T10:00:00Z",
+             u->at);
+    return CLI_USAGE;
+  }
+  if (fd < 0) {
+    cli_fail(
+        CLI_CODE_NOT_FOUND,
+        "undelete: no moment is as old as %s; 'quorumfs status' tells since when there are some",
+        u->at);
+    return CLI_FAILED;
+  }
+  close(fd);
+  struct stat st;
+  const int error = look_at(u, u->at, &st, NULL);
+  if (error == ENOENT)
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s was not there at %s", u->path, u->at);
+  return error == 0 ? CLI_OK : error == ENOENT ? CLI_FAILED : fail(u, u->path, error);
+}
+
+/* "-1h" means another moment each time, so u->at becomes the name of the one that it means now. All paths of one store come from that one. */
+static int fix_moment(Undelete *u) {
+  const char *fixed = g_hash_table_lookup(u->moments, u->root);
+  if (fixed != NULL) {
+    g_free(u->at);
+    u->at = g_strdup(fixed);
+    return CLI_OK;
+  }
+  g_autofree char *snapshot =
+                      g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, u->at, NULL),
+                  *link = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, u->at, NULL),
+                  *target = access(snapshot, F_OK) != 0 ? g_file_read_link(link, NULL) : NULL;
+  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  gint64 time_s;
+  if (target == NULL)
+    return CLI_OK;
+  if (qfs_moment_time_parse(u->at, now_s, &time_s) && time_s > now_s) { /* "23:59", of last night */
+    cli_fail(CLI_CODE_USAGE, "undelete: --at %s is in the future: add the date", u->at);
+    return CLI_USAGE;
+  }
+  g_free(u->at);
+  u->at = g_strdup(name_of(target));
+  g_hash_table_insert(u->moments, g_strdup(u->root), g_strdup(u->at));
+  return CLI_OK;
+}
+
+/* Lists at/ once: that is refused where there is no past, or for this user. */
+static int check_access(const Undelete *u) {
+  g_autofree char *path = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, NULL);
+  DIR *entries = opendir(path);
+  const int error = entries == NULL || (errno = 0, readdir(entries)) == NULL ? errno : 0;
+  if (entries != NULL)
+    closedir(entries);
+  if (error == EACCES)
+    cli_fail(CLI_CODE_DENIED, "undelete: the past is for root and for who mounted the store");
+  return error == 0 ? CLI_OK : error == EACCES ? CLI_FAILED : fail(u, path, error);
+}
+
+/* The working directory itself may be what was deleted; the shell still knows its path. */
+static char *from_former_directory(const char *path) {
+  g_autofree char *now = getcwd(NULL, 0);
+  const char *former = g_getenv("PWD");
+  return now == NULL && path[0] != '\0' && former != NULL && former[0] == '/'
+             ? g_canonicalize_filename(path, former)
+             : g_strdup(path);
+}
+
+static gboolean is_in_the_past(const char *directory) {
+  g_autofree char *path = realpath(directory, NULL);
+  return path != NULL && (strstr(path, "/.quorumfs/" QFS_SNAPSHOTS_NAME) != NULL ||
+                          strstr(path, "/.quorumfs/" QFS_AT_NAME) != NULL);
+}
+
+static int run(Undelete *u) {
+  if (u->into != NULL && is_in_the_past(u->into))
+    return fail(u, u->into, EROFS);
+  if (u->at != NULL && !qfs_name_is_valid(u->at, NULL)) {
+    cli_fail(CLI_CODE_USAGE, "undelete: --at takes a time or the name of a snapshot, and no path");
+    return CLI_USAGE;
+  }
+  if (!cli_find_target(u->path, TRUE, FALSE, &u->root, &u->key) || cli_is_reserved(u->path, u->key))
+    return CLI_FAILED;
+  int status = check_access(u);
+  if (status == CLI_OK && u->at != NULL)
+    status = fix_moment(u);
+  if (status == CLI_OK)
+    status = u->at != NULL ? check_moment(u) : choose_moment(u);
+  return status == CLI_OK ? restore(u) : status;
+}
+
+int cli_undelete(int argc, char **argv) {
+  g_autofree char *at = NULL, *into = NULL;
+  gboolean json = FALSE;
+  const GOptionEntry entries[] = {
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "a snapshot, or a time: -1h, 2026-12-18T10:00:00Z",
+       "WHEN"},
+      {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "bring it back into this existing directory",
+       "DIR"},
+      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print JSON, errors too", NULL},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "PATH...",
+      .summary =
+          "Brings back what is missing at PATH, as new files with their old attributes.\n"
+          "What is there stays, and is listed. A file comes from the newest moment that has\n"
+          "it. A tree needs --at; without it the moments are listed, with the number of\n"
+          "names below PATH.",
+      .description =
+          "To get an overwritten file back, use --into: it takes the newest version that\n"
+          "differs from the present one. All versions: ls -l .quorumfs/at/*/PATH\n"
+          "Exit status: 0 nothing is missing any more, 1 something is, 2 wrong usage or\n"
+          "a tree without --at.",
+      .min = 1,
+      .max = G_MAXINT,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status;
+  status = CLI_OK;
+  g_autoptr(GHashTable) moments = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+  for (guint i = 0; arguments[i] != NULL && stopped_by == 0; i++) {
+    g_autofree char *path = from_former_directory(arguments[i]);
+    g_auto(Undelete) u = {.path = path,
+                          .at = g_strdup(at),
+                          .moments = moments,
+                          .into = into,
+                          .json = json,
+                          .stays = g_string_new(NULL)};
+    const int own = run(&u);
+    status = MAX(status, own);
+  }
+  return status;
+}

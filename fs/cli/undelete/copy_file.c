@@ -1,0 +1,193 @@
+/* copy_file.c - see copy_file.h. */
+#include "fs/cli/undelete/copy_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define PIECE_BYTES (1 << 20)
+#define XATTR_BYTES 65536 /* Linux's limit, of a value and of the list of names */
+
+static int error_of(long result) {
+  return result < 0 ? errno : 0;
+}
+
+static int unless_not_permitted(int error) {
+  return error == EPERM && geteuid() != 0 ? 0 : error;
+}
+
+/* ---- attributes ---- */
+
+/* By path, for a symbolic link or a special file can't be opened; else `from_path` is NULL.
+ * `from_path` is not followed, and `to_path` is. */
+static int copy_xattrs(int from, int to, const char *from_path, const char *to_path) {
+  char names[XATTR_BYTES], value[XATTR_BYTES];
+  const gssize len = from_path != NULL ? llistxattr(from_path, names, sizeof names)
+                                       : flistxattr(from, names, sizeof names);
+  int error = error_of(len);
+  for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1) {
+    const gssize size = from_path != NULL ? lgetxattr(from_path, name, value, sizeof value)
+                                          : fgetxattr(from, name, value, sizeof value);
+    error = size < 0
+                ? errno
+                : unless_not_permitted(error_of(from_path != NULL
+                                                    ? setxattr(to_path, name, value, (gsize)size, 0)
+                                                    : fsetxattr(to, name, value, (gsize)size, 0)));
+  }
+  return error;
+}
+
+int qfs_make_attributes_like(int from, const struct stat *st, int to, gboolean has_mode) {
+  const struct timespec times[] = {st->st_atim, st->st_mtim};
+  int error = 0;
+  if (!has_mode) { /* those of the directory would let more people in than the file did */
+    fremovexattr(to, "system.posix_acl_access");
+    if (S_ISDIR(st->st_mode))
+      fremovexattr(to, "system.posix_acl_default");
+    error = unless_not_permitted(error_of(fchown(to, st->st_uid, st->st_gid)));
+  }
+  if (error == 0)
+    error = copy_xattrs(from, to, NULL, NULL);
+  if (error == 0 && !has_mode)
+    error = error_of(fchmod(to, st->st_mode & 07777));
+  return error != 0 ? error : error_of(futimens(to, times));
+}
+
+/* ---- bytes ---- */
+
+static int copy_range(int from, int to, off_t at, off_t end) {
+  g_autofree char *bytes = g_malloc((gsize)MIN(end - at, PIECE_BYTES));
+  while (at < end) {
+    const gssize len = pread(from, bytes, (gsize)MIN(end - at, PIECE_BYTES), at);
+    if (len <= 0)
+      return len < 0 ? errno : EIO;
+    const gssize written = pwrite(to, bytes, (gsize)len, at);
+    if (written < 0)
+      return errno;
+    at += written;
+  }
+  return 0;
+}
+
+/* Holes stay holes. */
+static int copy_bytes(int from, int to, const struct stat *st) {
+  if (st->st_blocks * 512 >= st->st_size)
+    return copy_range(from, to, 0, st->st_size);
+  for (off_t at = 0; at < st->st_size;) {
+    const off_t data = lseek(from, at, SEEK_DATA);
+    if (data < 0 && errno == ENXIO)
+      break;
+    at = data >= 0 ? lseek(from, data, SEEK_HOLE) : data;
+    const int error = at < 0 ? errno : copy_range(from, to, data, at);
+    if (error != 0)
+      return error;
+  }
+  return error_of(ftruncate(to, st->st_size));
+}
+
+/* ---- kinds of files ---- */
+
+static int fill(const QfsLike *like, int to, gboolean has_mode) {
+  const int from = openat(like->from, like->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+  if (from < 0)
+    return errno;
+  int error = copy_bytes(from, to, &like->st);
+  if (error == 0)
+    error = qfs_make_attributes_like(from, &like->st, to, has_mode);
+  close(from);
+  return error;
+}
+
+static int make_value(const QfsLike *like, const char *name) {
+  const struct stat *st = &like->st;
+  const gboolean has_mode = like->inherits_nothing && st->st_uid == geteuid() &&
+                            st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
+  /* O_EXCL costs a put of its own. Without it the first write makes the file. */
+  const int to = openat(like->to, name,
+                        O_WRONLY | O_CREAT | O_CLOEXEC | (like->is_private ? O_NOFOLLOW : O_EXCL),
+                        has_mode ? st->st_mode & 0777 : 0600);
+  if (to < 0)
+    return errno;
+  const int error = fill(like, to, has_mode);
+  return close(to) != 0 && error == 0 ? errno : error;
+}
+
+static int make_symlink(const QfsLike *like, const char *name) {
+  char target[PATH_MAX + 1];
+  const gssize len = readlinkat(like->from, like->name, target, sizeof target - 1);
+  if (len < 0)
+    return errno;
+  target[len] = '\0';
+  return error_of(symlinkat(target, like->to, name));
+}
+
+/* `made` is an O_PATH descriptor. The directory's owner may have put another file in its place. */
+static int give_attributes(const QfsLike *like, int made) {
+  const struct stat *st = &like->st;
+  const struct timespec times[] = {st->st_atim, st->st_mtim};
+  struct stat now;
+  if (fstat(made, &now) != 0)
+    return errno;
+  if ((now.st_mode & S_IFMT) != (st->st_mode & S_IFMT) || now.st_rdev != st->st_rdev)
+    return EBUSY;
+  g_autofree char *from = g_strdup_printf("/proc/self/fd/%d/%s", like->from, like->name),
+                  *to = g_strdup_printf("/proc/self/fd/%d", made);
+  removexattr(to, "system.posix_acl_access");
+  int error =
+      unless_not_permitted(error_of(fchownat(made, "", st->st_uid, st->st_gid, AT_EMPTY_PATH)));
+  if (error == 0)
+    error = copy_xattrs(-1, -1, from, to);
+  if (error == 0 && !S_ISLNK(st->st_mode))
+    error = error_of(chmod(to, st->st_mode & 07777));
+  return error != 0 ? error : error_of(utimensat(AT_FDCWD, to, times, 0));
+}
+
+static int make_other(const QfsLike *like, const char *name) {
+  const struct stat *st = &like->st;
+  int error = S_ISLNK(st->st_mode)
+                  ? make_symlink(like, name)
+                  : error_of(mknodat(like->to, name, st->st_mode & S_IFMT, st->st_rdev));
+  if (error != 0)
+    return error;
+  const int made = openat(like->to, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+  if (made < 0)
+    return errno;
+  error = give_attributes(like, made);
+  close(made);
+  return error;
+}
+
+/* ---- names ---- */
+
+char *qfs_draft_name(void) {
+  return g_strdup_printf(".undelete-%08x%08x", g_random_int(), g_random_int());
+}
+
+static gboolean is_there(int dir, const char *name) {
+  struct stat st;
+  return fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+int qfs_draft_publish(int dir, const char *draft, const char *name) {
+  const int error = error_of(renameat2(dir, draft, dir, name, RENAME_NOREPLACE));
+  if (error != EINVAL) /* else the filesystem does not know the flag, as NFS */
+    return error;
+  return is_there(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
+}
+
+int qfs_make_like(const QfsLike *like) {
+  if (!like->is_in_draft && is_there(like->to, like->name))
+    return EEXIST;
+  g_autofree char *name = like->is_in_draft ? g_strdup(like->name) : qfs_draft_name();
+  int error = S_ISREG(like->st.st_mode) ? make_value(like, name) : make_other(like, name);
+  if (error == EEXIST)
+    return error;
+  if (error == 0 && !like->is_in_draft)
+    error = qfs_draft_publish(like->to, name, like->name);
+  if (error != 0)
+    unlinkat(like->to, name, 0);
+  return error;
+}

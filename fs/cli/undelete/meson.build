@@ -1,0 +1,5 @@
+program_sources += files(
+  'command.c',
+  'copy_file.c',
+  'restore.c',
+)

@@ -1,0 +1,324 @@
+/* restore.c - see restore.h.
+ *
+ * One thread walks the directories and makes them. A pool makes the other files. A new directory
+ * gets its attributes when its last entry is done, because making an entry changes its times.
+ * The topmost new directory is a draft (copy_file.h) until then, which spares its files a rename.
+ */
+#include "fs/cli/undelete/restore.h"
+#include "fs/cli/undelete/copy_file.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define THREADS 4
+#define WAITING_MAX 64
+#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+typedef struct {
+  const QfsRestore *what;
+  GThreadPool *pool;
+  GHashTable *linked; /* the walker's: st_ino -> First, of a file with several names */
+  GMutex lock;
+  GCond has_room;
+  guint waiting;           /* lock: files that the pool has not finished */
+  QfsRestoreCounts counts; /* lock */
+} Run;
+
+/* Counted by g_atomic_rc_box: the walker has it, and each of its entries that is not done. */
+typedef struct Directory Directory;
+struct Directory {
+  Run *run;
+  Directory *parent; /* NULL: it is the top */
+  int from, to;
+  char *path;
+  char *draft_path; /* where it is until the draft is published; NULL: it was there before */
+  gboolean inherits_nothing, is_private; /* copy_file.h */
+  gboolean has_old_time; /* it was there with the time that it had then, and is to keep that */
+  struct stat st;
+};
+
+/* The name that the further names of a file are linked to. */
+typedef struct {
+  char *path, *draft_path; /* of its directory */
+  char *name;
+} First;
+
+typedef struct {
+  Directory *dir;
+  QfsLike like; /* owns the name */
+} Job;
+
+static char *path_in(const Directory *dir, const char *name) {
+  return dir->path[0] != '\0' ? g_strconcat(dir->path, "/", name, NULL) : g_strdup(name);
+}
+
+static void count(Run *run, const char *path, int error) {
+  const QfsRestore *what = run->what;
+  g_mutex_lock(&run->lock);
+  if (error == 0) {
+    run->counts.restored++;
+  } else if (error == EEXIST) {
+    run->counts.stayed++;
+    what->stays(path, what->data);
+  } else {
+    run->counts.failed++;
+    what->failed(path, error, what->data);
+  }
+  g_mutex_unlock(&run->lock);
+}
+
+static gboolean has_time_of(const struct stat *now, const struct stat *then) {
+  return now->st_mtim.tv_sec == then->st_mtim.tv_sec &&
+         now->st_mtim.tv_nsec == then->st_mtim.tv_nsec;
+}
+
+/* ---- directories ---- */
+
+static void directory_unref(Directory *dir);
+
+static int finish_new(const Directory *dir) {
+  const int error = qfs_make_attributes_like(dir->from, &dir->st, dir->to, FALSE);
+  if (dir->parent->draft_path != NULL)
+    return error;
+  g_autofree char *draft = g_path_get_basename(dir->draft_path),
+                  *name = g_path_get_basename(dir->path);
+  const int failure = qfs_draft_publish(dir->parent->to, draft, name);
+  return failure == EEXIST ? EBUSY : failure != 0 ? failure : error;
+}
+
+static void directory_end(gpointer data) {
+  Directory *dir = data;
+  struct stat now;
+  if (dir->draft_path != NULL)
+    count(dir->run, dir->path, finish_new(dir));
+  else if (dir->has_old_time && fstat(dir->to, &now) == 0 && !has_time_of(&now, &dir->st))
+    futimens(dir->to, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, dir->st.st_mtim});
+  close(dir->from);
+  close(dir->to);
+  g_free(dir->path);
+  g_free(dir->draft_path);
+  g_clear_pointer(&dir->parent, directory_unref);
+}
+
+static void directory_unref(Directory *dir) {
+  g_atomic_rc_box_release_full(dir, directory_end);
+}
+
+static gboolean inherits_nothing(int dir) {
+  struct stat st;
+  return fstat(dir, &st) == 0 && (st.st_mode & S_ISGID) == 0 &&
+         fgetxattr(dir, "system.posix_acl_default", NULL, 0) < 0;
+}
+
+/* Takes the descriptors and the path over. */
+static Directory *directory_new(Run *run, int from, int to, char *path) {
+  Directory *dir = g_atomic_rc_box_new(Directory);
+  *dir = (Directory){.run = run, .from = from, .to = to, .path = path};
+  dir->inherits_nothing = inherits_nothing(to);
+  return dir;
+}
+
+/* Makes a directory in `parent` that is a draft, or lies in one. Its descriptor; -1: errno. */
+static int make_draft(const Directory *parent, const char *name, char **out_draft_path) {
+  g_autofree char *draft = parent->draft_path != NULL ? g_strdup(name) : qfs_draft_name();
+  *out_draft_path = parent->draft_path != NULL ? g_build_filename(parent->draft_path, draft, NULL)
+                                               : path_in(parent, draft);
+  const int fd =
+      mkdirat(parent->to, draft, 0700) == 0 ? openat(parent->to, draft, OPEN_DIRECTORY) : -1;
+  if (fd < 0 || parent->draft_path != NULL)
+    return fd;
+  /* The parent's owner may have put another directory in its place, to be given that. */
+  g_autofree char *link = g_strdup_printf("/proc/self/fd/%d", fd);
+  g_autoptr(GDir) entries = g_dir_open(link, 0, NULL);
+  if (entries != NULL && g_dir_read_name(entries) == NULL)
+    return fd;
+  close(fd);
+  errno = EBUSY;
+  return -1;
+}
+
+/* Makes it if it is missing. NULL: that is counted. */
+static Directory *enter(Directory *parent, const char *name, const struct stat *st) {
+  g_autofree char *path = path_in(parent, name), *draft_path = NULL;
+  const int from = openat(parent->from, name, OPEN_DIRECTORY);
+  int to = from >= 0 ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
+  if (from >= 0 && to < 0 && errno == ENOENT)
+    to = make_draft(parent, name, &draft_path);
+  if (to < 0) {
+    const int error = errno == ELOOP ? ENOTDIR : errno;
+    if (error == ENOTDIR) /* it stays, and so the names below it are still missing */
+      count(parent->run, path, EEXIST);
+    count(parent->run, path, error);
+    if (from >= 0)
+      close(from);
+    return NULL;
+  }
+  Directory *dir = directory_new(parent->run, from, to, g_steal_pointer(&path));
+  struct stat now;
+  dir->parent = g_atomic_rc_box_acquire(parent);
+  dir->draft_path = g_steal_pointer(&draft_path);
+  dir->st = *st;
+  const gboolean is_known = fstat(to, &now) == 0;
+  dir->has_old_time = is_known && has_time_of(&now, st);
+  dir->is_private = is_known && dir->draft_path != NULL && now.st_uid == geteuid() &&
+                    (now.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+  return dir;
+}
+
+/* ---- other files ---- */
+
+static void do_job(gpointer data, gpointer user_data) {
+  Job *job = data;
+  Run *run = user_data;
+  g_autofree char *path = path_in(job->dir, job->like.name);
+  count(run, path, qfs_make_like(&job->like));
+  directory_unref(job->dir);
+  g_free((char *)job->like.name);
+  g_free(job);
+  g_mutex_lock(&run->lock);
+  if (--run->waiting == WAITING_MAX / 2)
+    g_cond_signal(&run->has_room);
+  g_mutex_unlock(&run->lock);
+}
+
+static void make_later(Directory *dir, const QfsLike *like) {
+  Run *run = dir->run;
+  g_mutex_lock(&run->lock);
+  while (run->waiting >= WAITING_MAX)
+    g_cond_wait(&run->has_room, &run->lock);
+  run->waiting++;
+  g_mutex_unlock(&run->lock);
+  Job *job = g_new(Job, 1);
+  *job = (Job){g_atomic_rc_box_acquire(dir), *like};
+  job->like.name = g_strdup(like->name);
+  g_thread_pool_push(run->pool, job, NULL);
+}
+
+static void first_free(gpointer data) {
+  First *first = data;
+  g_free(first->path);
+  g_free(first->draft_path);
+  g_free(first->name);
+  g_free(first);
+}
+
+/* Somebody may have put a symbolic link on the way meanwhile. */
+static int open_again(const Run *run, const char *path) {
+  struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
+  return (int)syscall(SYS_openat2, run->what->to, path[0] != '\0' ? path : ".", &how, sizeof how);
+}
+
+static int link_to(const Run *run, const First *first, const QfsLike *like) {
+  int dir = first->draft_path != NULL ? open_again(run, first->draft_path) : -1;
+  if (dir < 0)
+    dir = open_again(run, first->path);
+  const int error = dir < 0 || linkat(dir, first->name, like->to, like->name, 0) != 0 ? errno : 0;
+  if (dir >= 0)
+    close(dir);
+  return error;
+}
+
+/* Did an earlier run bring it back, or has nobody changed it since? */
+static gboolean is_there_unchanged(const QfsLike *like) {
+  struct stat now;
+  return fstatat(like->to, like->name, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
+         has_time_of(&now, &like->st) && now.st_size == like->st.st_size &&
+         now.st_mode == like->st.st_mode && now.st_uid == like->st.st_uid &&
+         now.st_gid == like->st.st_gid;
+}
+
+static void make_linked(Directory *dir, const QfsLike *like) {
+  Run *run = dir->run;
+  const guint64 ino = like->st.st_ino;
+  First *first = g_hash_table_lookup(run->linked, &ino);
+  g_autofree char *path = path_in(dir, like->name);
+  const int error = first != NULL ? link_to(run, first, like) : qfs_make_like(like);
+  count(run, path, error);
+  if (first != NULL || (error != 0 && !(error == EEXIST && is_there_unchanged(like))))
+    return;
+  first = g_new(First, 1);
+  *first = (First){g_strdup(dir->path), g_strdup(dir->draft_path), g_strdup(like->name)};
+  g_hash_table_insert(run->linked, g_memdup2(&ino, sizeof ino), first);
+}
+
+/* ---- the walk ---- */
+
+static void restore_all(Directory *dir);
+
+/* `rest`: the way on from the name, or NULL. */
+static void restore_name(Directory *dir, const char *name, char **rest) {
+  QfsLike like = {.from = dir->from,
+                  .to = dir->to,
+                  .name = name,
+                  .inherits_nothing = dir->inherits_nothing,
+                  .is_in_draft = dir->draft_path != NULL,
+                  .is_private = dir->is_private};
+  if (fstatat(dir->from, name, &like.st, AT_SYMLINK_NOFOLLOW) != 0) {
+    const int error = errno;
+    g_autofree char *path = path_in(dir, name);
+    count(dir->run, path, error);
+  } else if (S_ISDIR(like.st.st_mode)) {
+    Directory *below = enter(dir, name, &like.st);
+    if (below != NULL && rest != NULL && rest[0] != NULL)
+      restore_name(below, rest[0], rest + 1);
+    else if (below != NULL)
+      restore_all(below);
+    g_clear_pointer(&below, directory_unref);
+  } else if (like.st.st_nlink > 1) {
+    make_linked(dir, &like);
+  } else {
+    make_later(dir, &like);
+  }
+}
+
+static void restore_all(Directory *dir) {
+  const int fd = openat(dir->from, ".", OPEN_DIRECTORY);
+  DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
+  const struct dirent *entry;
+  while (entries != NULL && (errno = 0, !*dir->run->what->stop) &&
+         (entry = readdir(entries)) != NULL)
+    if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+      restore_name(dir, entry->d_name, NULL);
+  if (errno != 0)
+    count(dir->run, dir->path, errno);
+  if (entries != NULL)
+    closedir(entries);
+}
+
+/* Each level of a tree keeps three descriptors. */
+static void allow_all_descriptors(void) {
+  struct rlimit limit;
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
+    return;
+  limit.rlim_cur = limit.rlim_max;
+  setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+QfsRestoreCounts qfs_restore(const QfsRestore *what) {
+  Run run = {.what = what,
+             .linked = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, first_free)};
+  umask(0);
+  allow_all_descriptors();
+  g_mutex_init(&run.lock);
+  g_cond_init(&run.has_room);
+  run.pool = g_thread_pool_new(do_job, &run, THREADS, FALSE, NULL);
+  Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""));
+  g_auto(GStrv) way = g_strsplit(what->path, "/", -1);
+  if (way[0] != NULL)
+    restore_name(top, way[0], way + 1);
+  else
+    restore_all(top);
+  directory_unref(top);
+  g_thread_pool_free(run.pool, FALSE, TRUE);
+  g_hash_table_unref(run.linked);
+  g_cond_clear(&run.has_room);
+  g_mutex_clear(&run.lock);
+  return run.counts;
+}

@@ -1,0 +1,141 @@
+/* with.c - quorumfs with: runs a command that has a store of its own, for tests.
+ *
+ * Three processes: this one, the daemon and the command. Whichever is killed, the others learn of
+ * it: the kernel signals both children when this process dies, and the next temporary store removes
+ * what nobody was left to remove (fs/daemon/ephemeral.h).
+ */
+#include "fs/cli/cli.h"
+#include "fs/daemon/daemonize.h"
+#include "fs/daemon/ephemeral.h"
+#include "fs/daemon/mountpoint.h"
+#include "fs/daemon/options.h"
+#include "fs/daemon/serve.h"
+#include "fs/util/log.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* As env(1), timeout(1) and others have it. */
+enum { WITH_FAILED = 125, WITH_NOT_EXECUTABLE = 126, WITH_NOT_FOUND = 127, WITH_SIGNAL = 128 };
+
+static volatile pid_t command_pid;
+
+static void pass_on(int number) {
+  if (command_pid > 0)
+    kill(command_pid, number);
+}
+
+static int wait_for(pid_t pid) {
+  int status = 0;
+  while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
+    ;
+  return WIFSIGNALED(status) ? WITH_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+static int run_command(char **command, const char *path) {
+  static const int passed_on[] = {SIGTERM, SIGHUP, SIGUSR1, SIGUSR2};
+  const pid_t parent = getpid();
+  g_setenv("QUORUMFS", path, TRUE);
+  sigset_t all, before; /* signals wait until they can be passed on */
+  sigfillset(&all);
+  sigprocmask(SIG_SETMASK, &all, &before);
+  command_pid = fork();
+  if (command_pid <= 0)
+    sigprocmask(SIG_SETMASK, &before, NULL);
+  if (command_pid == 0) {
+    qfs_end_with_parent(parent);
+    signal(SIGPIPE, SIG_DFL);
+    execvp(command[0], command);
+    const int error = errno;
+    cli_error("with: %s: %s", command[0], g_strerror(error));
+    _exit(error == ENOENT ? WITH_NOT_FOUND : WITH_NOT_EXECUTABLE);
+  }
+  if (command_pid < 0) {
+    cli_error("with: fork: %s", g_strerror(errno));
+    return WITH_FAILED;
+  }
+  /* Those of the terminal reach the command by themselves. */
+  signal(SIGINT, SIG_IGN);
+  signal(SIGQUIT, SIG_IGN);
+  for (gsize i = 0; i < G_N_ELEMENTS(passed_on); i++)
+    signal(passed_on[i], pass_on);
+  sigprocmask(SIG_SETMASK, &before, NULL);
+  return wait_for(command_pid);
+}
+
+/* Serves until this process ends it. FALSE: an error was printed. */
+static gboolean start_daemon(QfsOptions *options, const char *path, pid_t *out_pid) {
+  GError *error = NULL;
+  g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, TRUE, &error);
+  if (point == NULL) {
+    cli_error("%s", error->message);
+    g_error_free(error);
+    return FALSE;
+  }
+  return qfs_serve_in_child(options, point, out_pid) == CLI_OK;
+}
+
+static int run_with(char **lists, char **command) {
+  g_autoptr(QfsOptions) options = qfs_options_new();
+  GError *error = NULL;
+  gboolean is_right = TRUE;
+  for (char **list = lists; is_right && list != NULL && *list != NULL; list++)
+    is_right = qfs_options_add(options, *list, &error);
+  options->ephemeral = !options->is_etcd;
+  if (is_right && qfs_options_finish(options, &error) && qfs_options_settle(options, &error) &&
+      qfs_log_open(options->log, &error))
+    options->temporary = qfs_temporary_make(&error);
+  if (options->temporary == NULL) {
+    cli_error("with: %s", error->message);
+    g_error_free(error);
+    return WITH_FAILED;
+  }
+  g_autofree char *path = g_build_filename(options->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
+  int status = WITH_FAILED;
+  pid_t daemon = 0;
+  if (start_daemon(options, path, &daemon)) {
+    status = run_command(command, path);
+    kill(daemon, SIGTERM);
+    wait_for(daemon);
+  }
+  struct stat st;
+  if (lstat(options->temporary, &st) == 0) { /* the daemon was killed */
+    qfs_mountpoint_unmount(path, TRUE, NULL);
+    qfs_temporary_remove(options->temporary);
+  }
+  return status;
+}
+
+int cli_with(int argc, char **argv) {
+  g_auto(GStrv) lists = NULL;
+  const GOptionEntry entries[] = {
+      {"options", 'o', 0, G_OPTION_ARG_FILENAME_ARRAY, &lists,
+       "mount options: see 'quorumfs mount --help'", "OPTIONS"},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "COMMAND [ARGUMENT...]",
+      .summary =
+          "Mounts a new, temporary store, runs COMMAND with the mountpoint's path in "
+          "$QUORUMFS, and removes\n"
+          "everything when COMMAND ends, or when anything is killed. Nothing is synced, so "
+          "it is quick.\n"
+          "With -o engine=etcd,... it mounts that store while COMMAND runs, and the files stay.\n"
+          "Exit status: COMMAND's; 125 no store could be mounted, 126 COMMAND cannot be "
+          "run, 127 it is not\n"
+          "found, 128+N it was ended by signal N.",
+      .min = 1,
+      .max = G_MAXINT,
+      .runs_command = TRUE,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) command = cli_parse(argc, argv, &usage, entries, &status);
+  if (command == NULL)
+    return status == CLI_OK ? CLI_OK : WITH_FAILED;
+  return run_with(lists, command);
+}

@@ -1,0 +1,344 @@
+/* copy.c - see copy.h: each message becomes one request to the engine. */
+#include "fs/control/copy.h"
+
+#include "fs/control/control_private.h"
+#include "fs/fuse/fs_private.h"
+#include "storage/record/xattrs.h"
+
+#include <string.h>
+
+typedef struct {
+  QfsObjectId object;
+  guint64 size, holes;
+} Staged;
+
+/* An atomic rc box: the handle has one reference, a request under way another. */
+struct ControlCopy {
+  QfsControl *control;
+  gboolean may_write;
+  gint busy; /* atomic; the thread that sets it owns the fields below */
+
+  GByteArray *written;   /* of the next request; NULL: nothing yet */
+  QfsCopyMessage *asked; /* the same, decoded */
+  GBytes *answer;
+  QfsRecord *pinned; /* by the last GET */
+  Staged staged;
+  ControlSent sent;
+
+  QfsControlReadDone done; /* the read under way */
+  gpointer user_data;
+  off_t offset;
+  gsize size;
+};
+
+static void pin(ControlCopy *copy, const QfsRecord *record) {
+  g_autoptr(QfsRecord) former = g_steal_pointer(&copy->pinned);
+  if (record != NULL) {
+    copy->pinned = qfs_record_ref(record);
+    qfs_engine_pin(copy->control->engine, record->object);
+  }
+  if (former != NULL)
+    qfs_engine_unpin(copy->control->engine, former->object);
+}
+
+static void discard_staged(ControlCopy *copy) {
+  if (!qfs_object_is_none(copy->staged.object))
+    qfs_engine_discard(copy->control->engine, copy->staged.object);
+  copy->staged = (Staged){0};
+}
+
+ControlCopy *control_copy_new(QfsControl *control, gboolean may_write) {
+  ControlCopy *copy = g_atomic_rc_box_new0(ControlCopy);
+  copy->control = control;
+  copy->may_write = may_write;
+  return copy;
+}
+
+static void clear(gpointer data) {
+  ControlCopy *copy = data;
+  pin(copy, NULL);
+  discard_staged(copy);
+  g_clear_pointer(&copy->written, g_byte_array_unref);
+  qfs_copy_message_free(copy->asked);
+  g_bytes_unref(copy->answer);
+}
+
+void control_copy_free(ControlCopy *copy) {
+  g_atomic_rc_box_release_full(copy, clear);
+}
+
+/* ---- checks: the source of a copy may be anybody's filesystem ---- */
+
+static gboolean is_name_key(const char *key) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(key, &dir_len, &name);
+  if (qfs_key_dir(key) == 0 || !qfs_name_is_valid(name, NULL))
+    return FALSE;
+  g_autofree char *canonical = qfs_key_in(qfs_key_dir(key), name);
+  return strcmp(key, canonical) == 0 && strcmp(key, QFS_CONTROL_NAME) != 0;
+}
+
+static gboolean fits_its_kind(const QfsRecord *version) {
+  const mode_t mode = version->attr.mode;
+  const gsize len = g_bytes_get_size(version->tail);
+  switch (version->kind) {
+  case QFS_KIND_TOMBSTONE:
+    return len == 0 &&
+           memcmp(&version->attr, &(QfsAttr){.ctime_ns = version->attr.ctime_ns},
+                  sizeof(QfsAttr)) == 0 &&
+           version->attr.ctime_ns >= 0;
+  case QFS_KIND_VALUE:
+    return S_ISREG(mode) && len <= QFS_INLINE_MAX;
+  case QFS_KIND_DIRECTORY:
+    return S_ISDIR(mode) && len == 0;
+  case QFS_KIND_SYMLINK:
+    return S_ISLNK(mode) && len == version->attr.size && len <= QFS_PATH_MAX;
+  case QFS_KIND_SPECIAL:
+    return (S_ISFIFO(mode) || S_ISSOCK(mode) || S_ISCHR(mode) || S_ISBLK(mode)) && len == 0;
+  default:
+    return FALSE;
+  }
+}
+
+static gboolean is_importable(const ControlCopy *copy, const QfsRecord *version) {
+  const char *key = copy->asked->key;
+  if (copy->asked->flag &&
+      (qfs_object_is_none(copy->staged.object) || version->kind != QFS_KIND_VALUE ||
+       copy->staged.size > version->attr.size))
+    return FALSE;
+  return (*key == '\0' ? version->kind == QFS_KIND_DIRECTORY : is_name_key(key)) &&
+         fits_its_kind(version) && g_bytes_get_size(version->xattrs) <= QFS_XATTRS_MAX;
+}
+
+static gboolean is_valid(const ControlCopy *copy) {
+  const QfsCopyMessage *asked = copy->asked;
+  switch (asked->verb) {
+  case QFS_COPY_READ:
+  case QFS_COPY_SEEK:
+    return copy->pinned != NULL && copy->pinned->kind == QFS_KIND_VALUE &&
+           asked->length <= QFS_COPY_PIECE;
+  case QFS_COPY_STAGE:
+    return is_name_key(asked->key) && asked->offset % QFS_CHUNK_SIZE == 0 &&
+           asked->offset < QFS_VALUE_MAX && (asked->flag || asked->offset >= copy->staged.size);
+  case QFS_COPY_IMPORT:
+    return asked->records->len == 1 && is_importable(copy, asked->records->pdata[0]);
+  case QFS_COPY_LINK:
+    return asked->records->len == 1 && is_name_key(asked->key) && is_name_key(asked->key2);
+  default:
+    return TRUE;
+  }
+}
+
+/* ---- answers ---- */
+
+/* The reply goes out last: it may bring the next call, or the close, at once. */
+static void end_read(ControlCopy *copy, int error) {
+  const QfsControlReadDone done = copy->done;
+  gpointer user_data = copy->user_data;
+  GBytes *data = error == 0 ? control_slice(copy->answer, copy->offset, copy->size) : NULL;
+  g_clear_pointer(&copy->asked, qfs_copy_message_free);
+  g_atomic_int_set(&copy->busy, FALSE);
+  control_copy_free(copy);
+  done(error, data, user_data);
+}
+
+static void answer(QfsRequest *request, gpointer user_data) {
+  ControlCopy *copy = user_data;
+  const gboolean is_read = request->type == QFS_REQUEST_READ;
+  g_autoptr(GPtrArray) one = g_ptr_array_new();
+  if (request->record != NULL && !is_read && request->type != QFS_REQUEST_SEEK)
+    g_ptr_array_add(one, request->record);
+  copy->answer = qfs_copy_message_encode(&(QfsCopyMessage){
+      .error = (guint32)qfs_status_to_errno(request->status),
+      .offset = request->offset,
+      .flag = request->more || request->superseded,
+      .records = request->entries != NULL ? request->entries : one,
+      .data = is_read ? request->data : NULL,
+  });
+  qfs_request_free(request);
+  end_read(copy, 0);
+}
+
+static void got(QfsRequest *request, gpointer copy) {
+  pin(copy, request->status == QFS_OK ? request->record : NULL);
+  answer(request, copy);
+}
+
+static void staged(QfsRequest *request, gpointer user_data) {
+  ControlCopy *copy = user_data;
+  if (request->status == QFS_OK)
+    copy->staged =
+        (Staged){request->object, copy->asked->offset + g_bytes_get_size(copy->asked->data),
+                 request->staged_holes};
+  answer(request, copy);
+}
+
+/* The kernel forgets the names, and the files behind those that are hard links. */
+static void tell_changed(const QfsControl *control, const QfsRequest *request) {
+  if (request->key2 != NULL)
+    control->changed(request->key2, request, control->user_data);
+  control->changed(request->key, request, control->user_data);
+  const QfsRecord *const files[] = {request->replaced, request->record};
+  for (guint i = 0; i < G_N_ELEMENTS(files); i++)
+    if (files[i] != NULL && qfs_key_is_in(files[i]->key, QFS_LINK_DIR))
+      control->changed(files[i]->key, request, control->user_data);
+}
+
+static void changed(QfsRequest *request, gpointer user_data) {
+  ControlCopy *copy = user_data;
+  const gboolean perhaps_applied =
+      (request->status == QFS_OK && !request->superseded) || request->status == QFS_UNKNOWN;
+  control_sent_end(copy->control, &copy->sent);
+  if (perhaps_applied && !qfs_object_is_none(request->object))
+    copy->staged = (Staged){0}; /* it is the engine's now */
+  if (perhaps_applied && copy->control->changed != NULL)
+    tell_changed(copy->control, request);
+  answer(request, copy);
+}
+
+/* ---- requests ---- */
+
+static QfsRequest *list_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, asked->key, answer, copy);
+  request->flags = QFS_LIST_TOMBSTONES;
+  request->after = *asked->key2 != '\0' ? g_strdup(asked->key2) : NULL;
+  request->limit = QFS_COPY_PAGE;
+  return request;
+}
+
+static QfsRequest *get_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  return qfs_request_new(QFS_REQUEST_GET, asked->key, asked->verb == QFS_COPY_GET ? got : answer,
+                         copy);
+}
+
+static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  const gboolean seeks = asked->verb == QFS_COPY_SEEK;
+  QfsRequest *request =
+      qfs_request_new(seeks ? QFS_REQUEST_SEEK : QFS_REQUEST_READ, copy->pinned->key, answer, copy);
+  request->flags = seeks && asked->flag ? QFS_SEEK_HOLE : 0;
+  request->record = qfs_record_ref(copy->pinned);
+  request->offset = asked->offset;
+  request->length = asked->length;
+  return request;
+}
+
+static QfsRequest *stage_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  if (asked->flag)
+    discard_staged(copy);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, asked->key, staged, copy);
+  request->flags = QFS_WRITE_STAGE;
+  request->object = copy->staged.object;
+  request->offset = asked->offset;
+  request->staged_holes = copy->staged.holes + asked->offset - copy->staged.size;
+  request->data = g_bytes_ref(asked->data);
+  return request;
+}
+
+static QfsRequest *change_request(ControlCopy *copy, QfsRequestType type, const char *key) {
+  const QfsCopyMessage *asked = copy->asked;
+  QfsRequest *request = qfs_request_new(type, key, changed, copy);
+  request->version = qfs_record_ref(asked->records->pdata[0]);
+  control_sent_begin(copy->control, &copy->sent, asked->key,
+                     *asked->path != '\0' ? asked->path : NULL);
+  return request;
+}
+
+static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  QfsRequest *request = change_request(copy, QFS_REQUEST_WRITE, asked->key);
+  request->flags = QFS_WRITE_IMPORT | QFS_WRITE_PUT;
+  if (asked->flag) {
+    request->flags |= QFS_WRITE_STAGED;
+    request->object = copy->staged.object;
+    request->staged_size = copy->staged.size;
+    request->staged_holes = copy->staged.holes;
+  }
+  return request;
+}
+
+static QfsRequest *link_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  QfsRequest *request = change_request(copy, QFS_REQUEST_LINK, asked->key2);
+  request->flags = QFS_LINK_IMPORT;
+  request->key2 = g_strdup(asked->key);
+  return request;
+}
+
+static QfsRequest *sync_request(ControlCopy *copy, const QfsCopyMessage *asked) {
+  return qfs_request_new(QFS_REQUEST_SYNC, NULL, answer, copy);
+}
+
+static void carry_out(ControlCopy *copy) {
+  static QfsRequest *(*const makers[])(ControlCopy *, const QfsCopyMessage *) = {
+      [QFS_COPY_BEGIN] = get_request,   [QFS_COPY_LIST] = list_request,
+      [QFS_COPY_GET] = get_request,     [QFS_COPY_LOOK] = get_request,
+      [QFS_COPY_READ] = bytes_request,  [QFS_COPY_SEEK] = bytes_request,
+      [QFS_COPY_STAGE] = stage_request, [QFS_COPY_IMPORT] = import_request,
+      [QFS_COPY_LINK] = link_request,   [QFS_COPY_SYNC] = sync_request,
+  };
+  if (copy->asked->verb >= QFS_COPY_STAGE && !copy->may_write)
+    end_read(copy, EBADF);
+  else if (!is_valid(copy))
+    end_read(copy, EINVAL);
+  else
+    qfs_engine_submit(copy->control->engine, makers[copy->asked->verb](copy, copy->asked));
+}
+
+/* ---- calls ---- */
+
+static gboolean enter(ControlCopy *copy) {
+  return g_atomic_int_compare_and_exchange(&copy->busy, FALSE, TRUE);
+}
+
+int control_copy_write(ControlCopy *copy, gconstpointer bytes, gsize len) {
+  if (!enter(copy))
+    return EBUSY;
+  g_clear_pointer(&copy->answer, g_bytes_unref);
+  if (copy->written == NULL)
+    copy->written = g_byte_array_new();
+  const gboolean fits = len <= QFS_COPY_REQUEST_MAX - copy->written->len;
+  if (fits)
+    g_byte_array_append(copy->written, bytes, (guint)len);
+  else
+    g_clear_pointer(&copy->written, g_byte_array_unref);
+  g_atomic_int_set(&copy->busy, FALSE);
+  return fits ? 0 : EMSGSIZE;
+}
+
+/* FALSE: no request waits. */
+static gboolean decode(ControlCopy *copy) {
+  if (copy->asked == NULL && copy->written != NULL) {
+    g_autoptr(GBytes) bytes = g_byte_array_free_to_bytes(g_steal_pointer(&copy->written));
+    g_clear_pointer(&copy->answer, g_bytes_unref);
+    copy->asked = qfs_copy_message_decode(bytes);
+  }
+  return copy->asked != NULL;
+}
+
+gboolean control_copy_peek(ControlCopy *copy, QfsCopyVerb *out_verb, char **out_key) {
+  if (!enter(copy))
+    return FALSE;
+  const gboolean waits = decode(copy) && is_valid(copy);
+  if (waits) {
+    *out_verb = (QfsCopyVerb)copy->asked->verb;
+    *out_key = g_strdup(copy->asked->key);
+  }
+  g_atomic_int_set(&copy->busy, FALSE);
+  return waits;
+}
+
+void control_copy_read(ControlCopy *copy, off_t offset, gsize size, QfsControlReadDone done,
+                       gpointer user_data) {
+  if (!enter(copy)) {
+    done(EBUSY, NULL, user_data);
+    return;
+  }
+  copy = g_atomic_rc_box_acquire(copy);
+  copy->done = done;
+  copy->user_data = user_data;
+  copy->offset = offset;
+  copy->size = size;
+  if (decode(copy))
+    carry_out(copy);
+  else
+    end_read(copy, copy->answer != NULL ? 0 : EPROTO);
+}

@@ -1,0 +1,208 @@
+/* replica_keys.c - nodes/I/keys: the tree as that replica alone holds it (storage/replica_tree.h),
+ * read-only. Every look is a new one at the replica, through a read connection of its own and not
+ * through the coordinator. Thread-safe: no state. */
+#include "fs/control/control_private.h"
+
+#include "fs/util/errno_map.h"
+#include "fs/util/log.h"
+#include "storage/replica_tree.h"
+
+#include <errno.h>
+#include <string.h>
+
+gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out_node,
+                               const char **out_below) {
+  gsize digits;
+  guint64 node;
+  if (!g_str_has_prefix(path, "nodes/"))
+    return FALSE;
+  const char *number = path + strlen("nodes/");
+  digits = strspn(number, "0123456789");
+  g_autofree char *text = g_strndup(number, digits);
+  if (*number == '0' ||
+      !g_ascii_string_to_unsigned(text, 10, 0, control->engine->config.nodes, &node, NULL) ||
+      !g_str_has_prefix(number + digits, "/keys"))
+    return FALSE;
+  const char *rest = number + digits + strlen("/keys");
+  if (*rest != '\0' && *rest != '/')
+    return FALSE;
+  *out_node = (guint)node;
+  *out_below = *rest == '/' ? rest + 1 : rest;
+  return TRUE;
+}
+
+typedef struct {
+  const char *key, *after;
+  guint limit;
+  const QfsRecord *record;
+  guint64 offset;
+  gsize size;
+  QfsRecord *found;
+  GPtrArray *entries;
+  gboolean more;
+  QfsTreeBytes where;
+  GBytes *data;
+} Look;
+
+static int look(QfsControl *control, guint node, QfsReaderFunc inspect, Look *state) {
+  g_autofree char *reason = NULL;
+  if (control->engine->ops->inspect == NULL)
+    return EOPNOTSUPP;
+  QfsStatus status = control->engine->ops->inspect(control->engine, node, inspect, state, &reason);
+  if (status == QFS_IO) {
+    g_autofree char *key =
+        state->entries != NULL ? qfs_key_join(state->key, "") : g_strdup(state->key);
+    g_autofree char *path = control_path_of(control, key);
+    qfs_log_key(path, "node %u: looking at '%s': %s", node, path, reason);
+  }
+  return qfs_status_to_errno(status);
+}
+
+/* --- names --- */
+
+static gboolean do_lookup(QfsReplica *reader, gpointer data, GError **error) {
+  Look *state = data;
+  return qfs_tree_lookup(reader, state->key, &state->found, error);
+}
+
+/* *out_record NULL: the node has none. */
+static int look_up(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
+  Look state = {.key = key};
+  const int error = look(control, node, do_lookup, &state);
+  *out_record = state.found;
+  return error;
+}
+
+/* What the node has of the key, or else the directory that another one has of it: NULL if there is
+ * none. */
+static int find(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
+  const int error = look_up(control, node, key, out_record);
+  for (guint other = 1; error == 0 && *out_record == NULL && other <= control->engine->config.nodes;
+       other++) {
+    QfsRecord *record = NULL;
+    if (other != node && look_up(control, other, key, &record) == 0 && record != NULL &&
+        record->kind == QFS_KIND_DIRECTORY)
+      *out_record = record;
+    else
+      qfs_record_unref(record);
+  }
+  return error;
+}
+
+int qfs_control_key_lookup(QfsControl *control, guint node, const char *below,
+                           QfsRecord **out_record) {
+  guint64 dir = QFS_ROOT_NUMBER;
+  g_autofree char *key = g_strdup("");
+  g_auto(GStrv) names = g_strsplit(below, "/", -1);
+  for (char **name = names; *name != NULL; name++) {
+    g_autoptr(QfsRecord) above = NULL;
+    gboolean is_too_long;
+    if (!qfs_name_is_valid(*name, &is_too_long))
+      return is_too_long ? ENAMETOOLONG : ENOENT;
+    const int error = name != names ? find(control, node, key, &above) : 0;
+    if (error != 0 || (name != names && above == NULL))
+      return error != 0 ? error : ENOENT;
+    if (above != NULL && above->kind != QFS_KIND_DIRECTORY)
+      return ENOTDIR;
+    dir = above != NULL ? above->number : dir;
+    g_free(key);
+    key = qfs_key_in(dir, *name);
+  }
+  const int error = find(control, node, key, out_record);
+  return error == 0 && *out_record == NULL ? ENOENT : error;
+}
+
+/* --- listing --- */
+
+static gboolean do_list(QfsReplica *reader, gpointer data, GError **error) {
+  Look *state = data;
+  return qfs_tree_list(reader, state->key, state->after, state->limit, state->entries, &state->more,
+                       error);
+}
+
+static gint by_key(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
+}
+
+/* Of keys that stand more than once the first one stays. */
+static void sort_out(GPtrArray *entries, const char *end) {
+  g_ptr_array_sort(entries, by_key); /* stable */
+  for (guint i = entries->len; i > 0; i--) {
+    const QfsRecord *entry = entries->pdata[i - 1];
+    const gboolean is_double =
+        i > 1 && strcmp(((const QfsRecord *)entries->pdata[i - 2])->key, entry->key) == 0;
+    if (is_double || (end != NULL && strcmp(entry->key, end) > 0))
+      g_ptr_array_remove_index(entries, i - 1);
+  }
+}
+
+/* A page of what the node has, with the directories of the others. Where one of them has more it
+ * ends: at *out_end, a key, newly allocated; NULL: nothing follows. */
+static int list(QfsControl *control, guint node, const char *dir, const char *after, guint limit,
+                GPtrArray *entries, char **out_end) {
+  g_autofree char *end = NULL;
+  for (guint i = 0; i <= control->engine->config.nodes; i++) {
+    const guint at = i == 0 ? node : i; /* its own come first */
+    g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+    Look state = {.key = dir, .after = after, .limit = limit, .entries = rows};
+    const int error = i > 0 && at == node ? 0 : look(control, at, do_list, &state);
+    if (error != 0 && at == node)
+      return error;
+    for (guint n = 0; n < rows->len; n++)
+      if (at == node || ((const QfsRecord *)rows->pdata[n])->kind == QFS_KIND_DIRECTORY)
+        g_ptr_array_add(entries, qfs_record_ref(rows->pdata[n]));
+    const char *last =
+        state.more && rows->len > 0 ? ((const QfsRecord *)rows->pdata[rows->len - 1])->key : NULL;
+    if (last != NULL && (end == NULL || strcmp(last, end) < 0)) {
+      g_free(end);
+      end = g_strdup(last);
+    }
+  }
+  sort_out(entries, end);
+  *out_end = g_steal_pointer(&end);
+  return 0;
+}
+
+int qfs_control_key_list(QfsControl *control, guint node, const char *below, const char *after,
+                         guint limit, GPtrArray **out_entries, gboolean *out_more) {
+  g_autoptr(QfsRecord) record = NULL;
+  int error = *below != '\0' ? qfs_control_key_lookup(control, node, below, &record) : 0;
+  if (error == 0 && record != NULL && record->kind != QFS_KIND_DIRECTORY)
+    error = ENOTDIR;
+  if (error != 0)
+    return error;
+  g_autofree char *dir = qfs_dir_text(record != NULL ? record->number : QFS_ROOT_NUMBER);
+  g_autofree char *end = NULL;
+  g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  do { /* others may have a page of files, of which this node has none */
+    g_autofree char *from = g_strdup(end != NULL ? qfs_key_name(end) : after);
+    g_clear_pointer(&end, g_free);
+    error = list(control, node, dir, from, limit, entries, &end);
+  } while (error == 0 && entries->len == 0 && end != NULL);
+  if (error != 0)
+    return error;
+  *out_more = end != NULL;
+  *out_entries = g_steal_pointer(&entries);
+  return 0;
+}
+
+/* --- bytes --- */
+
+static gboolean do_read(QfsReplica *reader, gpointer data, GError **error) {
+  Look *state = data;
+  return qfs_tree_read(reader, state->record, state->offset, state->size, &state->where,
+                       &state->data, error);
+}
+
+int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
+                     gsize size, GBytes **out_data) {
+  Look state = {.key = record->key, .record = record, .offset = offset, .size = size};
+  int error = look(control, node, do_read, &state);
+  if (error == 0 && state.where != QFS_TREE_HERE)
+    error = state.where == QFS_TREE_ELSEWHERE ? ENODATA : ESTALE;
+  if (error == 0)
+    *out_data = state.data;
+  else
+    g_clear_pointer(&state.data, g_bytes_unref);
+  return error;
+}

@@ -1,0 +1,146 @@
+/* etcd.c - see etcd.h. */
+#include "fs/control/status/etcd.h"
+
+#include "fs/control/status/format.h"
+
+static const char *state_of(const QfsMemberStatus *member) {
+  return member->fault != NULL ? "failed" : member->is_leader ? "leader" : "follower";
+}
+
+/* ---- text ---- */
+
+static void append_session(GString *out, const QfsEtcdConfig *config,
+                           const QfsSharedStatus *shared) {
+  if (shared->lease_left_ms > 0)
+    g_string_append_printf(
+        out, "lease      %.1f of %u s left; session %" G_GUINT64_FORMAT " since the mount\n",
+        (double)shared->lease_left_ms / 1e3, config->lease_s, shared->sessions);
+  else
+    g_string_append(out, "lease      NONE: this host has no session\n");
+  if (config->stale_reads_ms > 0)
+    g_string_append_printf(out, "caching    reads may be %u ms old\n", config->stale_reads_ms);
+  else
+    g_string_append_printf(out, "caching    reads are never stale: %s\n",
+                           config->read_leases ? "read leases" : "etcd confirms them");
+}
+
+static void append_space(GString *out, const QfsEtcdConfig *config, const QfsSharedStatus *shared) {
+  g_autofree char *size = status_size_text(shared->db_bytes),
+                  *used = status_size_text(shared->db_used_bytes);
+  g_autofree char *quota =
+      shared->quota_bytes > 0 ? status_size_text(shared->quota_bytes) : g_strdup("unknown size");
+  g_string_append_printf(out, "database   %s, of a quota of %s; %s in use\n", size, quota, used);
+  if (config->chunks != NULL)
+    g_string_append_printf(out, "chunks     %s\n", config->chunks);
+  else
+    g_string_append_printf(out, "chunks     in etcd: a file stores %d MiB at most\n",
+                           QFS_ETCD_VALUE_MAX >> 20);
+  if (shared->bucket_fault != NULL)
+    g_string_append_printf(out, "           FAILS: %s\n", shared->bucket_fault);
+}
+
+void control_shared_append_figures(GString *out, const QfsEtcdConfig *config,
+                                   const QfsSharedStatus *shared) {
+  if (shared->warning != NULL)
+    g_string_append_printf(out, "warning    %s\n", shared->warning);
+  append_session(out, config, shared);
+  append_space(out, config, shared);
+  g_string_append_printf(out, "revision   %" G_GUINT64_FORMAT "\n", shared->revision);
+  g_string_append_printf(out, "latency    etcd reads in %.1f ms, and writes in %.1f ms\n",
+                         (double)shared->read_us / 1e3, (double)shared->write_us / 1e3);
+  g_string_append_printf(
+      out,
+      "requests   %" G_GUINT64_FORMAT " to etcd, %" G_GUINT64_FORMAT
+      " to the object store; %" G_GUINT64_FORMAT " conflicts, %" G_GUINT64_FORMAT " failovers\n",
+      shared->requests, shared->bucket_requests, shared->conflicts, shared->failovers);
+  if (shared->last_fault != NULL)
+    g_string_append_printf(out, "last fault %s\n", shared->last_fault);
+}
+
+static void append_member(GString *out, const QfsMemberStatus *member) {
+  g_autofree char *time = member->fault == NULL
+                              ? g_strdup_printf("%.1f ms", (double)member->answer_us / 1e3)
+                              : g_strdup("-");
+  g_string_append_printf(out, "%-8s  %-7s  %10s  %s%s\n", state_of(member),
+                         member->version != NULL ? member->version : "-", time, member->endpoint,
+                         member->is_in_use ? " (in use)" : "");
+  if (member->fault != NULL)
+    g_string_append_printf(out, "          %s\n", member->fault);
+}
+
+void control_shared_append_tables(GString *out, const QfsSharedStatus *shared) {
+  g_string_append(out, "\nstate     version  answers in  member\n");
+  for (guint i = 0; i < shared->members->len; i++)
+    append_member(out, &g_array_index(shared->members, QfsMemberStatus, i));
+  g_string_append(out, "\nread leases  locked files  host\n");
+  for (guint i = 0; i < shared->hosts->len; i++) {
+    const QfsHostStatus *host = &g_array_index(shared->hosts, QfsHostStatus, i);
+    g_string_append_printf(out, "%11u  %12u  %s%s\n", host->read_leases, host->locked_files,
+                           host->name,
+                           host->is_this      ? " (this one)"
+                           : host->is_awaited ? " (changes wait for it)"
+                                              : "");
+  }
+}
+
+/* ---- JSON ---- */
+
+static void add_members(JsonBuilder *json, GArray *members) {
+  json_builder_set_member_name(json, "members");
+  json_builder_begin_array(json);
+  for (guint i = 0; i < members->len; i++) {
+    const QfsMemberStatus *member = &g_array_index(members, QfsMemberStatus, i);
+    json_builder_begin_object(json);
+    status_add_text(json, "endpoint", member->endpoint);
+    status_add_text(json, "state", state_of(member));
+    status_add_text(json, "version", member->version);
+    status_add_text(json, "fault", member->fault);
+    status_add_flag(json, "in_use", member->is_in_use);
+    status_add_number(json, "answer_us", member->answer_us);
+    json_builder_end_object(json);
+  }
+  json_builder_end_array(json);
+}
+
+static void add_hosts(JsonBuilder *json, GArray *hosts) {
+  json_builder_set_member_name(json, "hosts");
+  json_builder_begin_array(json);
+  for (guint i = 0; i < hosts->len; i++) {
+    const QfsHostStatus *host = &g_array_index(hosts, QfsHostStatus, i);
+    json_builder_begin_object(json);
+    status_add_text(json, "name", host->name);
+    status_add_flag(json, "this", host->is_this);
+    status_add_flag(json, "awaited", host->is_awaited);
+    status_add_number(json, "read_leases", host->read_leases);
+    status_add_number(json, "locked_files", host->locked_files);
+    json_builder_end_object(json);
+  }
+  json_builder_end_array(json);
+}
+
+void control_shared_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
+                             const QfsSharedStatus *shared) {
+  status_add_text(json, "prefix", config->prefix);
+  status_add_text(json, "chunks", config->chunks);
+  status_add_text(json, "warning", shared->warning);
+  status_add_text(json, "last_fault", shared->last_fault);
+  status_add_text(json, "bucket_fault", shared->bucket_fault);
+  status_add_flag(json, "full", shared->is_full);
+  status_add_number(json, "lease_left_ms", (guint64)MAX(shared->lease_left_ms, 0));
+  status_add_number(json, "revision", shared->revision);
+  status_add_number(json, "db_bytes", shared->db_bytes);
+  status_add_number(json, "db_used_bytes", shared->db_used_bytes);
+  status_add_number(json, "quota_bytes", shared->quota_bytes);
+  status_add_number(json, "read_us", shared->read_us);
+  status_add_number(json, "write_us", shared->write_us);
+  status_add_number(json, "lost_locks", shared->lost_locks);
+  status_add_number(json, "requests", shared->requests);
+  status_add_number(json, "bucket_requests", shared->bucket_requests);
+  status_add_number(json, "conflicts", shared->conflicts);
+  status_add_number(json, "failovers", shared->failovers);
+  status_add_number(json, "sessions", shared->sessions);
+  status_add_number(json, "pieces_collected", shared->pieces_collected);
+  status_add_number(json, "compactions", shared->compactions);
+  add_members(json, shared->members);
+  add_hosts(json, shared->hosts);
+}

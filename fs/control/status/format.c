@@ -1,0 +1,28 @@
+/* format.c - see format.h. */
+#include "fs/control/status/format.h"
+
+/* In ASCII: printf counts bytes for the width of a column. */
+char *status_size_text(guint64 bytes) {
+  g_autofree char *text = g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
+  return g_utf8_normalize(text, -1, G_NORMALIZE_ALL);
+}
+
+void status_add_number(JsonBuilder *json, const char *name, guint64 number) {
+  json_builder_set_member_name(json, name);
+  json_builder_add_int_value(json, (gint64)MIN(number, (guint64)G_MAXINT64));
+}
+
+void status_add_flag(JsonBuilder *json, const char *name, gboolean value) {
+  json_builder_set_member_name(json, name);
+  json_builder_add_boolean_value(json, value != FALSE);
+}
+
+void status_add_text(JsonBuilder *json, const char *name, const char *text) {
+  json_builder_set_member_name(json, name);
+  if (text == NULL) {
+    json_builder_add_null_value(json);
+    return;
+  }
+  g_autofree char *valid = g_utf8_make_valid(text, -1); /* file names need not be UTF-8 */
+  json_builder_add_string_value(json, valid);
+}

@@ -1,0 +1,9 @@
+fs_sources += files(
+  'disks.c',
+  'etcd.c',
+  'etcd_verdict.c',
+  'format.c',
+  'history.c',
+  'status.c',
+  'verdict.c',
+)

@@ -1,0 +1,540 @@
+/* verdict.c - see verdict.h. */
+#include "fs/control/status/verdict.h"
+
+#include "fs/control/status/disks.h"
+#include "fs/control/status/etcd_verdict.h"
+#include "fs/daemon/options.h"
+#include "fs/util/shell.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+const char *control_health_title(ControlHealth health) {
+  static const char *const titles[] = {"HEALTHY", "DEGRADED", "CANNOT WRITE"};
+  return titles[health];
+}
+
+const char *control_health_code(ControlHealth health) {
+  static const char *const codes[] = {"healthy", "degraded", "cannot-write"};
+  return codes[health];
+}
+
+#define MISSING "its directory is missing"
+#define OTHERS "its files belong to another node"
+#define NO_MORE "the daemon gets no more "
+#define NEWER "its files were written by a newer quorumfs"
+
+/* `text` without the names of a directory and of the one above: they may be those of a fault. */
+static char *leave_out(const char *text, const char *dir) {
+  g_autofree char *above = g_path_get_dirname(dir);
+  GString *rest = g_string_new(text);
+  g_string_replace(rest, dir, "", 0);
+  if (strlen(above) > 1)
+    g_string_replace(rest, above, "", 0);
+  return g_string_free(rest, FALSE);
+}
+
+const char *control_plain_reason(const char *reason, const char *dir) {
+  static const struct {
+    const char *part, *words;
+  } table[] = {
+      {"full", "its disk is full"},
+      {"No space", "its disk is full"},
+      {"quota", "its disk quota is used up"},
+      {"Too many open files", NO_MORE "files (ulimit -n)"},
+      {"Cannot allocate memory", NO_MORE "memory"},
+      {"out of memory", NO_MORE "memory"},
+      {"Read-only", "its disk is read-only"},
+      {"readonly", "its disk is read-only"},
+      {"Permission denied", "its files cannot be opened: permission denied"},
+      {"No such file", MISSING},
+      {"is missing", MISSING},
+      {"was deleted", "its files were deleted"},
+      {"another file is in its place", "its files were replaced"},
+      {"somebody else wrote", "another program wrote to its files"},
+      {"does not answer", "it does not answer"},
+      {"too slowly", "it answers too slowly"},
+      {"in use by another", "another process uses its files"},
+      {"when the disk answers", "its disk does not answer"},
+      {"another store", "its files belong to another store"},
+      {"use a newer quorumfs", NEWER},
+      {"belongs to node", OTHERS},
+      {"holds the replica of node", OTHERS},
+      {"I/O error", "its disk gives errors"},
+      {"Input/output error", "its disk gives errors"},
+      {"malformed", "its files are damaged"},
+      {"not a database", "its files are damaged"},
+  };
+  g_autofree char *text = reason != NULL && dir != NULL ? leave_out(reason, dir) : g_strdup(reason);
+  for (gsize i = 0; text != NULL && i < G_N_ELEMENTS(table); i++)
+    if (strstr(text, table[i].part) != NULL || strcmp(text, table[i].words) == 0)
+      return table[i].words;
+  return "its storage failed (the log tells how)";
+}
+
+char *control_time_left(gint64 seconds) {
+  static const struct {
+    gint64 from, unit;
+    const char *name;
+  } table[] = {{48 * 3600, 86400, "days"},
+               {2 * 3600, 3600, "hours"},
+               {120, 60, "minutes"},
+               {10, 1, "seconds"}};
+  if (seconds < 0)
+    return NULL;
+  for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
+    if (seconds >= table[i].from) {
+      const gint64 count = (seconds + table[i].unit / 2) / table[i].unit;
+      /* Nobody believes in single seconds. */
+      return g_strdup_printf("about %" G_GINT64_FORMAT " %s left",
+                             table[i].unit == 1 ? (count + 5) / 10 * 10 : count, table[i].name);
+    }
+  return g_strdup("some seconds left");
+}
+
+/* ---- the sentence ---- */
+
+/* "node 2", "nodes 2 and 4", "nodes 1, 2 and 3" */
+char *control_name_nodes(QfsNodeSet nodes) {
+  const guint count = (guint)__builtin_popcountll(nodes);
+  GString *out = g_string_new(count == 1 ? "node " : "nodes ");
+  guint told = 0;
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1, told++)
+    g_string_append_printf(out, "%s%d",
+                           told == 0           ? ""
+                           : told + 1 == count ? " and "
+                                               : ", ",
+                           __builtin_ctzll(rest) + 1);
+  return g_string_free(out, FALSE);
+}
+
+static void append_clause(GString *out, const char *format, ...) G_GNUC_PRINTF(2, 3);
+static void append_clause(GString *out, const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  if (out->len > 0)
+    g_string_append(out, ", ");
+  g_string_append_vprintf(out, format, arguments);
+  va_end(arguments);
+}
+
+/* Without those that have left a store that became smaller, and are about to be removed. */
+static guint members(const QfsEngineStatus *status) {
+  return MIN(status->nodes, MAX(status->nodes_in_force, status->wanted_nodes));
+}
+
+static QfsNodeSet nodes_in(const QfsEngineStatus *status, QfsNodeState state) {
+  QfsNodeSet nodes = 0;
+  for (guint i = 0; i < members(status); i++)
+    if (status->node[i].state == state)
+      nodes |= (QfsNodeSet)1 << i;
+  return nodes;
+}
+
+static void append_state(GString *out, QfsNodeSet nodes, const char *words) {
+  if (nodes == 0)
+    return;
+  g_autofree char *names = control_name_nodes(nodes);
+  append_clause(out, "%s %s %s", names, (nodes & (nodes - 1)) != 0 ? "are" : "is", words);
+}
+
+static const char *reason_of(const QfsNodeStatus *node) {
+  return control_plain_reason(node->reason, node->dir);
+}
+
+static void append_failures(GString *out, const QfsEngineStatus *status) {
+  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1) {
+    const int i = __builtin_ctzll(rest);
+    append_clause(out, "node %d failed: %s", i + 1, reason_of(&status->node[i]));
+  }
+}
+
+static char *describe_nodes(const QfsEngineStatus *status) {
+  GString *out = g_string_new(NULL);
+  append_failures(out, status);
+  append_state(out,
+               nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED),
+               "down");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "given up (evicted)");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING), "starting");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP), "catching up");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_REBUILDING), "being rebuilt");
+  return g_string_free(out, FALSE);
+}
+
+/* A majority of the nodes must stay, and one replica of each key. */
+static guint margin_of(guint nodes, guint up, guint replicas) {
+  const guint majority = nodes / 2 + 1;
+  return up > majority && replicas > 1 ? MIN(up - majority, replicas - 1) : 0;
+}
+
+/* By the replicas that are there, not by those that are being made. */
+guint control_may_fail(const QfsEngineStatus *status) {
+  const QfsNodeSet up = nodes_in(status, QFS_NODE_STATE_UP);
+  const guint lacking = (guint)__builtin_popcountll(status->placed & ~up);
+  return margin_of(status->nodes_in_force, (guint)__builtin_popcountll(up),
+                   status->replicas - MIN(lacking, status->replicas));
+}
+
+guint control_wanted_margin(const QfsEngineStatus *status) {
+  return margin_of(status->wanted_nodes, status->wanted_nodes, status->wanted_replicas);
+}
+
+static gboolean lacks_margin(const QfsEngineStatus *status) {
+  return control_may_fail(status) < control_wanted_margin(status);
+}
+
+static void append_margin(GString *out, guint margin, gboolean more, gboolean is_moving) {
+  if (margin == 0)
+    g_string_append_printf(out, "; no %s may fail", more ? "other" : "node");
+  else if (margin == 1)
+    g_string_append(out, more ? "; one more may fail" : "; any one may fail");
+  else
+    g_string_append_printf(out, more ? "; %u more may fail" : "; any %u may fail", margin);
+  if (is_moving)
+    g_string_append(out, " until then");
+}
+
+#define SHORT_WRITE 4096
+
+typedef enum { SPACE_FOR_ALL, SPACE_FOR_SHORT_WRITES, NO_SPACE } Space;
+
+/* Nodes that are up, and have no more space than this. */
+static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
+  QfsNodeSet nodes = 0;
+  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_UP); rest != 0; rest &= rest - 1) {
+    const QfsNodeStatus *node = &status->node[__builtin_ctzll(rest)];
+    if (node->is_full || (node->is_nearly_full && space != NO_SPACE))
+      nodes |= rest & -rest;
+  }
+  return status->quorum ? nodes : 0;
+}
+
+/* The store does without as many full nodes as may fail. With more, writes fail. */
+static Space space_on_disks(const QfsEngineStatus *status) {
+  Space space = NO_SPACE;
+  while (space != SPACE_FOR_ALL &&
+         (guint)__builtin_popcountll(nodes_with(status, space)) <= control_may_fail(status))
+    space--;
+  return space;
+}
+
+/* What does the option size= leave? */
+static Space space_in_size(const QfsEngineStatus *status) {
+  if (!status->quorum || status->size_max == 0)
+    return SPACE_FOR_ALL;
+  if (status->value_bytes >= status->size_max ||
+      (status->size_lacks != 0 && status->size_lacks <= SHORT_WRITE))
+    return NO_SPACE;
+  return status->size_lacks != 0 ? SPACE_FOR_SHORT_WRITES : SPACE_FOR_ALL;
+}
+
+static Space space_of(const QfsEngineStatus *status) {
+  return MAX(space_on_disks(status), space_in_size(status));
+}
+
+/* Such nodes that the store could do without, if the other disks had room for their files. It keeps
+ * them, and writes of their keys fail. */
+static QfsNodeSet nodes_in_the_way(const QfsEngineStatus *status, Space space) {
+  QfsNodeSet nodes = space_of(status) == SPACE_FOR_ALL ? nodes_with(status, space) : 0;
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
+    if (!status->node[__builtin_ctzll(rest)].is_irreplaceable)
+      nodes &= ~(rest & -rest);
+  return nodes;
+}
+
+/* Nodes that are there again without what only they may have had. */
+static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
+  return status->quorum ? 0
+                        : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
+                                                nodes_in(status, QFS_NODE_STATE_REBUILDING));
+}
+
+/* Does the next mount lack what tells it of the nodes? */
+static void append_store_fault(GString *out, const QfsEngineStatus *status) {
+  const char *reason = status->store_fault != NULL
+                           ? control_plain_reason(status->store_fault, status->store_dir)
+                           : NULL;
+  if (reason != NULL && strcmp(reason, MISSING) == 0)
+    g_string_append(out, "; the store's directory is missing");
+  else if (reason != NULL)
+    g_string_append_printf(out, "; store.conf is gone, and cannot be written: %s", reason);
+}
+
+/* All nodes are there, and none has what the store held: evicting is refused. Nodes that are down
+ * may have it. */
+static gboolean is_all_lost(const QfsEngineStatus *status) {
+  return members(status) > 0 && came_back_empty(status) == G_MAXUINT64 >> (64 - members(status));
+}
+
+/* Keys whose newest version only these nodes may have; the others are served. */
+static gboolean lacks_some(const QfsEngineStatus *status) {
+  return status->quorum && status->waited_for != 0;
+}
+
+static void append_unserved(GString *out, const QfsEngineStatus *status) {
+  if (!lacks_some(status))
+    return;
+  const gboolean is_one = (status->waited_for & (status->waited_for - 1)) == 0;
+  g_autofree char *names = control_name_nodes(status->waited_for);
+  g_string_append_printf(out, "some files cannot be read or written until %s %s; ", names,
+                         is_one ? "returns with its files" : "return with their files");
+}
+
+static void append_shared(GString *out, QfsNodeSet nodes) {
+  g_autofree char *names = control_name_nodes(nodes);
+  g_string_append_printf(out, "; %s share a disk, which must not fail", names);
+}
+
+static void append_tight(GString *out, const QfsEngineStatus *status) {
+  g_autofree char *names = control_name_nodes(nodes_with(status, SPACE_FOR_SHORT_WRITES));
+  g_string_append_printf(out, "; room runs out for %s", names);
+  if (nodes_in_the_way(status, SPACE_FOR_SHORT_WRITES) != 0)
+    g_string_append_printf(out, "; the other disks lack the room to take over, so some %s fail",
+                           nodes_in_the_way(status, NO_SPACE) != 0 ? "writes" : "long writes");
+}
+
+static void append_loss(GString *out, const QfsEngineStatus *status) {
+  if (status->given_up == 0)
+    return;
+  g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->given_up_ms / 1000);
+  g_autofree char *day = at != NULL ? g_date_time_format(at, "%F") : NULL;
+  g_autofree char *names = control_name_nodes(status->given_up);
+  g_string_append_printf(out, "; files may be missing or old since %s, when %s %s given up",
+                         day != NULL ? day : "some day", names,
+                         (status->given_up & (status->given_up - 1)) != 0 ? "were" : "was");
+}
+
+static char *summarize(const QfsEngineStatus *status, ControlHealth health, guint up) {
+  const gboolean by_size = space_in_size(status) > space_on_disks(status);
+  if (space_of(status) == NO_SPACE)
+    return g_strdup_printf("%s; deletes go on, and make room",
+                           by_size ? "the values take all of size=" : "the disks are full");
+  if (is_all_lost(status))
+    return g_strdup("the files of all nodes are lost");
+  if (came_back_empty(status) != 0) {
+    g_autofree char *names = control_name_nodes(status->waited_for);
+    return g_strdup_printf("it waits for what only %s may have", names);
+  }
+  const QfsNodeSet shared = qfs_disks_shared(status);
+  GString *out = g_string_new(NULL);
+  append_unserved(out, status);
+  g_autofree char *nodes = describe_nodes(status);
+  const gboolean is_moving = *nodes == '\0' && lacks_margin(status); /* to more nodes or replicas */
+  if (*nodes != '\0')
+    g_string_append(out, nodes);
+  else if (is_moving)
+    g_string_append(out, "files are being copied to more nodes");
+  else if (members(status) == 1)
+    g_string_append(out, "the only node is up");
+  else
+    g_string_append_printf(out, "all %u nodes are up", members(status));
+  if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
+    g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1,
+                           status->nodes_in_force);
+  else if (!status->quorum)
+    g_string_append(out, "; the store is starting");
+  else if (space_of(status) == SPACE_FOR_SHORT_WRITES)
+    g_string_append_printf(out, "; %s, and long writes may fail",
+                           by_size ? "the values take nearly all of size="
+                                   : "the disks are nearly full");
+  else if (nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0)
+    append_tight(out, status);
+  else if (shared != 0)
+    append_shared(out, shared);
+  else if (!lacks_some(status))
+    append_margin(out, control_may_fail(status), up < members(status), is_moving);
+  if (status->lost_files > 0)
+    g_string_append_printf(out, "; no good copy is left of data in %u file%s", status->lost_files,
+                           status->lost_files == 1 ? "" : "s");
+  append_loss(out, status);
+  append_store_fault(out, status);
+  return g_string_free(out, FALSE);
+}
+
+/* ---- the remedies ---- */
+
+static void add_remedy(GPtrArray *out, const char *format, ...) G_GNUC_PRINTF(2, 3);
+static void add_remedy(GPtrArray *out, const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  g_ptr_array_add(out, g_strdup_vprintf(format, arguments));
+  va_end(arguments);
+}
+
+/* `to_make`: the directory that is to be there. `then`: what follows by itself. */
+static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
+                            const char *to_make, const char *then) {
+  if (strstr(reason, "full") != NULL || strstr(reason, "quota") != NULL)
+    add_remedy(out, "make room on the disk of %s; %s", dir, then);
+  else if (strcmp(reason, MISSING) == 0)
+    add_remedy(out, "mount the disk of %s, or make %s if the disk is new; %s", dir, to_make, then);
+  else if (g_str_has_prefix(reason, NO_MORE))
+    add_remedy(out, "raise that limit, and mount again; or end what uses it up: %s", then);
+  else if (strcmp(reason, OTHERS) == 0)
+    add_remedy(out, "put its own directory, or its disk, in the place of any node; %s", then);
+  else
+    add_remedy(out, "check the disk of %s: is it mounted and writable? %s", dir, then);
+}
+
+/* The process that has the node's files, such as the daemon of an earlier mount that waits for the
+ * disk; 0: none is told. */
+static int holder_of(const char *reason) {
+  const char *process = reason != NULL && strstr(reason, " is in use by ") != NULL
+                            ? g_strrstr(reason, "process ")
+                            : NULL;
+  return process != NULL ? atoi(process + strlen("process ")) : 0;
+}
+
+static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, int i) {
+  const char *dir = status->node[i].dir != NULL ? status->node[i].dir : "its directory";
+  const int holder = holder_of(status->node[i].reason);
+  if (holder > 0) {
+    add_remedy(out, "process %d still uses %s; node %d returns by itself when it has ended", holder,
+               dir, i + 1);
+    return;
+  }
+  g_autofree char *above = g_path_get_dirname(dir),
+                  *then = g_strdup_printf("node %d then returns by itself", i + 1);
+  if (status->store_fault == NULL || strcmp(above, status->store_dir) != 0) /* that is told once */
+    add_disk_remedy(out, reason_of(&status->node[i]), dir, above, then);
+}
+
+static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program,
+                              const char *path) {
+  const char *dir = status->store_dir != NULL ? status->store_dir : "DIR";
+  g_autofree char *store = qfs_shell_word(dir), *option = qfs_options_escape("store=", dir),
+                  *word = qfs_shell_word(option);
+  add_remedy(out,
+             "else begin anew, and restore your backup: %s umount %s && mv %s %s.lost && %s mount "
+             "-c -o %s %s",
+             program, path, store, store, program, word, path);
+}
+
+#define LOST_NAMES_TOLD 3
+
+static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const char *program,
+                            const char *path) {
+  g_autoptr(GString) names = g_string_new(NULL);
+  guint told = 0;
+  for (; told < LOST_NAMES_TOLD && status->lost_names != NULL && status->lost_names[told] != NULL;
+       told++) {
+    g_autofree char *word = qfs_shell_word(status->lost_names[told]);
+    g_string_append_printf(names, "%s%s", told > 0 ? ", " : "", word);
+  }
+  if (told < status->lost_files)
+    g_string_append_printf(names, "%s%u %s, the lost_names of: %s status --json %s",
+                           told > 0 ? " and " : "", status->lost_files - told,
+                           told > 0 ? "more" : "files", program, path);
+  if (status->lost_files > 0)
+    add_remedy(out, "restore from a backup, or delete: %s", names->str);
+}
+
+/* They have all that they had. */
+static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
+  QfsNodeSet nodes = 0;
+  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1)
+    if (strcmp(reason_of(&status->node[__builtin_ctzll(rest)]), NEWER) == 0)
+      nodes |= rest & -rest;
+  return nodes;
+}
+
+/* The last one that was given a place of its own; when it has one, status says whether others are
+ * to follow. */
+static void add_shared_remedy(GPtrArray *out, const QfsEngineStatus *status) {
+  for (QfsNodeSet rest = qfs_disks_shared(status); rest != 0;) {
+    const guint node = 64 - (guint)__builtin_clzll(rest);
+    if (qfs_disks_is_own(status, node)) {
+      add_remedy(out,
+                 "give node %u a disk of its own: unmount, and mount with -o node%u=DIR, where DIR "
+                 "is on that disk",
+                 node, node);
+      return;
+    }
+    rest &= ~((QfsNodeSet)1 << (node - 1));
+  }
+}
+
+static char **find_remedies(const QfsEngineStatus *status, const char *mountpoint) {
+  g_autoptr(GPtrArray) out = g_ptr_array_new_with_free_func(g_free);
+  g_autofree char *program = qfs_shell_program();
+  g_autofree char *path = qfs_shell_word(mountpoint);
+  const QfsNodeSet closed = nodes_in(status, QFS_NODE_STATE_DOWN) |
+                            nodes_in(status, QFS_NODE_STATE_CRASHED) |
+                            nodes_in(status, QFS_NODE_STATE_EVICTED);
+  const QfsNodeSet newer = written_by_newer(status),
+                   failed = nodes_in(status, QFS_NODE_STATE_FAILED) & ~newer;
+  for (QfsNodeSet rest = closed; rest != 0; rest &= rest - 1)
+    add_remedy(out, "%s nodes %s %d up", program, path, __builtin_ctzll(rest) + 1);
+  if (status->store_fault != NULL)
+    add_disk_remedy(out, control_plain_reason(status->store_fault, status->store_dir),
+                    status->store_dir, status->store_dir, "its files are then written again");
+  if (newer != 0)
+    add_remedy(out,
+               "unmount, and mount with the version of quorumfs that wrote them, or a later one");
+  for (QfsNodeSet rest = failed; rest != 0; rest &= rest - 1)
+    add_failure_remedy(out, status, __builtin_ctzll(rest));
+  if (came_back_empty(status) != 0)
+    add_remedy(out, "if you still have their files: unmount, put them back in place, and mount");
+  if (is_all_lost(status))
+    add_backup_remedy(out, status, program, path);
+  for (QfsNodeSet rest = is_all_lost(status) ? 0 : status->waited_for & ~newer; rest != 0;
+       rest &= rest - 1)
+    add_remedy(out, "only if the files of node %d are lost for good: %s nodes %s %d evict",
+               __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
+  if (space_in_size(status) != SPACE_FOR_ALL) {
+    g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
+    add_remedy(out, "delete keys, or unmount, and mount with a size= of more than %s", size);
+  }
+  const QfsNodeSet tight = nodes_with(status, SPACE_FOR_SHORT_WRITES);
+  if (tight != 0) {
+    g_autofree char *names = control_name_nodes(tight);
+    add_remedy(out, "delete keys, or make room on the disk%s of %s",
+               (tight & (tight - 1)) != 0 ? "s" : "",
+               tight == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
+    if (status->snapshots_room != 0)
+      add_remedy(out,
+                 "snapshots keep what was deleted: end some, by rmdir in %s/.quorumfs/snapshots",
+                 path);
+  }
+  add_shared_remedy(out, status);
+  add_lost_remedy(out, status, program, path);
+  if (status->given_up != 0)
+    add_remedy(out,
+               "restore what is missing from a backup; then this ends the message: echo seen > "
+               "%s/.quorumfs/status",
+               path);
+  g_ptr_array_add(out, NULL);
+  return (char **)g_ptr_array_steal(out, NULL);
+}
+
+/* ---- the verdict ---- */
+
+ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
+  if (status->shared != NULL)
+    return control_shared_verdict_new(status);
+  const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
+  const guint up = (guint)__builtin_popcountll(in_sync);
+  ControlVerdict *verdict = g_new0(ControlVerdict, 1);
+  if (!status->quorum || lacks_some(status) || space_of(status) == NO_SPACE ||
+      nodes_in_the_way(status, NO_SPACE) != 0)
+    verdict->health = CONTROL_CANNOT_WRITE;
+  else if (up < members(status) || space_of(status) == SPACE_FOR_SHORT_WRITES ||
+           status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||
+           status->given_up != 0 || nodes_with(status, SPACE_FOR_SHORT_WRITES) != 0 ||
+           qfs_disks_shared(status) != 0)
+    verdict->health = CONTROL_DEGRADED;
+  else
+    verdict->health = CONTROL_HEALTHY;
+  verdict->summary = summarize(status, verdict->health, up);
+  verdict->remedies = find_remedies(status, mountpoint);
+  return verdict;
+}
+
+void control_verdict_free(ControlVerdict *verdict) {
+  if (verdict == NULL)
+    return;
+  g_free(verdict->summary);
+  g_strfreev(verdict->remedies);
+  g_free(verdict);
+}

@@ -1,0 +1,202 @@
+/* mount_users.c - see mount_users.h. */
+#include "fs/daemon/mount_users.h"
+
+#include "fs/daemon/own_mount.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define NAMED_MAX 5
+
+/* The mount as one process sees it. */
+typedef struct {
+  char *id;   /* of the mount, as mountinfo and fdinfo have it */
+  char *path; /* where it is mounted */
+} View;
+
+static void view_clear(View *view) {
+  g_free(view->id);
+  g_free(view->path);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(View, view_clear)
+
+static char *read_of(const char *pid, const char *name) {
+  g_autofree char *path = g_build_filename("/proc", pid, name, NULL);
+  char *text = NULL;
+  return g_file_get_contents(path, &text, NULL, NULL) ? text : NULL;
+}
+
+/* Of a line of mountinfo, where it stands behind " - TYPE ". */
+static gboolean has_source(const char *line, const char *source) {
+  const char *end = strstr(line, " - ");
+  g_auto(GStrv) fields = g_strsplit(end != NULL ? end + strlen(" - ") : "", " ", 3);
+  g_autofree char *found = g_strv_length(fields) == 3 ? g_strcompress(fields[1]) : NULL;
+  return g_strcmp0(found, source) == 0;
+}
+
+/* FALSE: the process does not see the mount. `source` NULL: any. */
+static gboolean find_view(const char *pid, guint minor, const char *source, View *out) {
+  g_autofree char *text = read_of(pid, "mountinfo");
+  g_autofree char *device = g_strdup_printf("0:%u", minor);
+  g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", -1);
+  for (char **line = lines; *line != NULL; line++) {
+    g_auto(GStrv) fields = g_strsplit(*line, " ", 6);
+    if (g_strv_length(fields) < 6 || strcmp(fields[2], device) != 0 ||
+        (source != NULL && !has_source(*line, source)))
+      continue;
+    out->id = g_strdup(fields[0]);
+    out->path = g_strcompress(fields[4]);
+    return TRUE;
+  }
+  return FALSE;
+}
+
+static gboolean is_below(const char *path, const char *dir) {
+  const gsize len = strlen(dir);
+  return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0');
+}
+
+/* The working or root directory, if that is in the mount. */
+static char *directory_in(const char *pid, const View *view) {
+  static const char *const names[] = {"cwd", "root"};
+  for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
+    g_autofree char *link = g_build_filename("/proc", pid, names[i], NULL);
+    g_autofree char *path = g_file_read_link(link, NULL);
+    if (path != NULL && is_below(path, view->path))
+      return g_steal_pointer(&path);
+  }
+  return NULL;
+}
+
+static char *open_file_in(const char *pid, const View *view) {
+  g_autofree char *infos = g_build_filename("/proc", pid, "fdinfo", NULL);
+  g_autofree char *wanted = g_strdup_printf("mnt_id:\t%s\n", view->id);
+  g_autoptr(GDir) dir = g_dir_open(infos, 0, NULL);
+  for (const char *fd; dir != NULL && (fd = g_dir_read_name(dir)) != NULL;) {
+    g_autofree char *name = g_build_filename("fdinfo", fd, NULL);
+    g_autofree char *text = read_of(pid, name);
+    if (text == NULL || strstr(text, wanted) == NULL)
+      continue;
+    g_autofree char *link = g_build_filename("/proc", pid, "fd", fd, NULL);
+    char *path = g_file_read_link(link, NULL);
+    return path != NULL ? path : g_strdup(view->path);
+  }
+  return NULL;
+}
+
+static char *mapped_file_in(const char *pid, guint minor, const View *view) {
+  g_autofree char *text = read_of(pid, "maps");
+  g_autofree char *device = g_strdup_printf(" 00:%02x ", minor);
+  return text != NULL && strstr(text, device) != NULL ? g_strdup(view->path) : NULL;
+}
+
+/* Newly allocated; NULL: the process does not use the mount. */
+static char *use_of(const char *pid, guint minor) {
+  g_auto(View) view = {NULL, NULL};
+  if (!find_view(pid, minor, NULL, &view))
+    return NULL;
+  char *where = directory_in(pid, &view);
+  if (where == NULL)
+    where = open_file_in(pid, &view);
+  return where != NULL ? where : mapped_file_in(pid, minor, &view);
+}
+
+/* As use_of, by the device alone: a detached mount is in nobody's list. */
+static char *use_of_device(const char *pid, guint minor) {
+  static const char *const names[] = {"cwd", "root"};
+  for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
+    g_autofree char *link = g_build_filename("/proc", pid, names[i], NULL);
+    if (qfs_is_on_device(link, minor))
+      return g_file_read_link(link, NULL);
+  }
+  g_autofree char *fds = g_build_filename("/proc", pid, "fd", NULL);
+  g_autoptr(GDir) dir = g_dir_open(fds, 0, NULL);
+  for (const char *fd; dir != NULL && (fd = g_dir_read_name(dir)) != NULL;) {
+    g_autofree char *link = g_build_filename(fds, fd, NULL);
+    if (qfs_is_on_device(link, minor))
+      return g_file_read_link(link, NULL);
+  }
+  return NULL;
+}
+
+/* The device number of the mount that a daemon serves; 0: it is not known. */
+static guint device_of_daemon(int daemon) {
+  g_autofree char *infos = g_strdup_printf("/proc/%d/fdinfo", daemon);
+  g_autoptr(GDir) dir = g_dir_open(infos, 0, NULL);
+  for (const char *fd; dir != NULL && (fd = g_dir_read_name(dir)) != NULL;) {
+    g_autofree char *path = g_build_filename(infos, fd, NULL), *text = NULL;
+    const char *line =
+        g_file_get_contents(path, &text, NULL, NULL) ? strstr(text, "fuse_connection:") : NULL;
+    if (line != NULL)
+      return (guint)atoi(line + strlen("fuse_connection:"));
+  }
+  return 0;
+}
+
+static gboolean is_pid(const char *name) {
+  return strspn(name, "0123456789") == strlen(name);
+}
+
+static char *list_users(char *(*find_use)(const char *pid, guint minor), guint minor) {
+  g_autoptr(GString) out = g_string_new(NULL);
+  guint named = 0;
+  g_autoptr(GDir) proc = g_dir_open("/proc", 0, NULL);
+  for (const char *pid;
+       proc != NULL && named < NAMED_MAX && (pid = g_dir_read_name(proc)) != NULL;) {
+    g_autofree char *where = is_pid(pid) ? find_use(pid, minor) : NULL;
+    if (where == NULL)
+      continue;
+    g_autofree char *name = read_of(pid, "comm");
+    g_string_append_printf(out, "%sprocess %s (%s, in %s)", named++ > 0 ? ", " : "", pid,
+                           name != NULL ? g_strchomp(name) : "?", where);
+  }
+  return named > 0 ? g_string_free(g_steal_pointer(&out), FALSE) : NULL;
+}
+
+/* By its command line: a copy of this program with another name is left alone. */
+static gboolean is_watcher(const char *pid) {
+  g_autofree char *text = read_of(pid, "cmdline");
+  g_autofree char *program = text != NULL && *text != '\0' ? g_path_get_basename(text) : NULL;
+  return g_strcmp0(program, "quorumfs") == 0 && strcmp(text + strlen(text) + 1, "watch") == 0;
+}
+
+gboolean qfs_mount_end_watchers(guint minor) {
+  g_autoptr(GArray) watchers = g_array_new(FALSE, FALSE, sizeof(int));
+  g_autoptr(GDir) proc = g_dir_open("/proc", 0, NULL);
+  for (const char *pid; proc != NULL && (pid = g_dir_read_name(proc)) != NULL;) {
+    g_autofree char *where = is_pid(pid) ? use_of(pid, minor) : NULL;
+    const int number = where != NULL ? atoi(pid) : 0;
+    if (where != NULL && !is_watcher(pid))
+      return FALSE;
+    if (where != NULL)
+      g_array_append_val(watchers, number);
+  }
+  gboolean is_asked = watchers->len > 0;
+  for (guint i = 0; i < watchers->len; i++)
+    is_asked = kill(g_array_index(watchers, int, i), QFS_WATCH_END) == 0 && is_asked;
+  return is_asked;
+}
+
+char *qfs_mount_users(guint minor) {
+  return list_users(use_of, minor);
+}
+
+char *qfs_mount_users_of(int pid) {
+  const guint minor = device_of_daemon(pid);
+  return minor != 0 ? list_users(use_of_device, minor) : NULL;
+}
+
+int qfs_mount_elsewhere(guint minor, const char *source, char **out_path) {
+  g_autoptr(GDir) proc = g_dir_open("/proc", 0, NULL);
+  for (const char *pid; proc != NULL && (pid = g_dir_read_name(proc)) != NULL;) {
+    g_auto(View) view = {NULL, NULL};
+    if (!is_pid(pid) || !find_view(pid, minor, source, &view))
+      continue;
+    *out_path = g_steal_pointer(&view.path);
+    return atoi(pid);
+  }
+  return 0;
+}

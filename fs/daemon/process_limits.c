@@ -1,0 +1,81 @@
+/* process_limits.c - see process_limits.h. */
+#include "fs/daemon/process_limits.h"
+
+#include <pthread.h>
+#include <string.h>
+#include <sys/resource.h>
+
+/* Measured: 14 files a node when idle, 5 more for each thread that reads; 21 threads for five
+ * nodes. */
+#define FILES 64
+#define FILES_OF_NODE 32
+#define THREADS 16
+#define THREADS_OF_NODE 3
+#define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30) /* of addresses, most of which are never used */
+#define MEMORY_BYTES_OF_NODE (100u << 20)
+
+static rlim_t raise_limit(int resource) {
+  struct rlimit limit;
+  if (getrlimit(resource, &limit) != 0)
+    return RLIM_INFINITY;
+  if (limit.rlim_cur != limit.rlim_max) {
+    const rlim_t before = limit.rlim_cur;
+    limit.rlim_cur = limit.rlim_max;
+    if (setrlimit(resource, &limit) != 0)
+      return before;
+  }
+  return limit.rlim_cur;
+}
+
+static gpointer wait_for_all(gpointer gate) {
+  pthread_mutex_lock(gate);
+  pthread_mutex_unlock(gate);
+  return NULL;
+}
+
+/* The user's processes and the container's count, too: only a try tells. 0 or an errno. */
+static int try_threads(guint wanted) {
+  g_autofree pthread_t *threads = g_new(pthread_t, wanted);
+  pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
+  guint n = 0;
+  int code = 0;
+  pthread_mutex_lock(&gate);
+  while (n < wanted && (code = pthread_create(&threads[n], NULL, wait_for_all, &gate)) == 0)
+    n++;
+  pthread_mutex_unlock(&gate);
+  while (n > 0)
+    pthread_join(threads[--n], NULL);
+  return code;
+}
+
+gboolean qfs_limits_prepare(guint nodes, GError **error) {
+  const struct {
+    int resource;
+    guint64 needed, unit;
+    const char *what, *option;
+  } limits[] = {
+      {RLIMIT_NOFILE, FILES + FILES_OF_NODE * nodes, 1, "open files", "-n"},
+      {RLIMIT_AS, MEMORY_BYTES + MEMORY_BYTES_OF_NODE * (guint64)nodes, 1024, "KiB of memory",
+       "-v"},
+  };
+  for (gsize i = 0; i < G_N_ELEMENTS(limits); i++) {
+    const rlim_t granted = raise_limit(limits[i].resource);
+    if (granted == RLIM_INFINITY || granted >= limits[i].needed)
+      continue;
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_MFILE,
+                "the limit of %" G_GUINT64_FORMAT " %s is too low: %u nodes need %" G_GUINT64_FORMAT
+                "; raise it (ulimit -H %s)",
+                (guint64)granted / limits[i].unit, limits[i].what, nodes,
+                limits[i].needed / limits[i].unit, limits[i].option);
+    return FALSE;
+  }
+  const guint threads = THREADS + THREADS_OF_NODE * nodes;
+  const int code = try_threads(threads);
+  if (code != 0)
+    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN,
+                "%u nodes need %u threads, which cannot be started: %s; raise the limit of "
+                "processes, of the user (ulimit -H -u) or "
+                "of the container",
+                nodes, threads, g_strerror(code));
+  return code == 0;
+}

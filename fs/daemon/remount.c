@@ -1,0 +1,138 @@
+/* remount.c - see remount.h. */
+#include "fs/daemon/remount.h"
+
+#include "fs/util/shell.h"
+#include "storage/files/plain_file.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define OPTIONS_BYTES_MAX (64 << 10)
+
+static char *file_in(const char *store) {
+  return g_build_filename(store, "options", NULL);
+}
+
+/* Of a mount over etcd. In another mount namespace the same path is another mountpoint. */
+static char *runtime_dir(const char *mountpoint) {
+  g_autofree char *namespace = g_file_read_link("/proc/self/ns/mnt", NULL);
+  g_autofree char *place = g_strconcat(mountpoint, " ", namespace, NULL);
+  g_autofree char *name = g_compute_checksum_for_string(G_CHECKSUM_SHA256, place, -1);
+  return g_build_filename(geteuid() == 0 ? "/run" : g_get_user_runtime_dir(), "quorumfs", name,
+                          NULL);
+}
+
+gboolean qfs_mount_is_etcd(const QfsMount *mount) {
+  return strcmp(mount->source, QFS_ETCD_SOURCE) == 0;
+}
+
+/* NULL: not known. */
+static char *dir_of(const QfsMount *mount) {
+  if (qfs_mount_is_etcd(mount) && mount->uid == geteuid())
+    return runtime_dir(mount->path);
+  return g_path_is_absolute(mount->source) ? g_strdup(mount->source) : NULL;
+}
+
+static int daemon_in(const char *dir) {
+  g_autofree char *path = g_build_filename(dir, "lock", NULL), *text = qfs_plain_read(path, 31);
+  return text != NULL ? atoi(text) : 0;
+}
+
+int qfs_remount_daemon(const QfsMount *mount) {
+  g_autofree char *dir = dir_of(mount);
+  return dir != NULL ? daemon_in(dir) : 0;
+}
+
+/* One option each; none if nothing is remembered. */
+static char **read_items(const char *store) {
+  g_autofree char *path = file_in(store), *text = qfs_plain_read(path, OPTIONS_BYTES_MAX);
+  return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
+}
+
+char *qfs_remount_limits(const char *store) {
+  g_auto(GStrv) items = read_items(store);
+  GString *limits = g_string_new(NULL);
+  for (char **item = items; *item != NULL; item++)
+    if (g_regex_match_simple("^(size|history|timeout|tombstone_grace)=\\w+$", *item, G_REGEX_RAW,
+                             0))
+      g_string_append_printf(limits, "%s%s", limits->len > 0 ? "," : "", *item);
+  return g_string_free(limits, FALSE);
+}
+
+char *qfs_remount_dropped(const QfsOptions *options) {
+  if (options->is_etcd)
+    return NULL;
+  g_autofree char *now = qfs_options_others(options);
+  g_auto(GStrv) items = read_items(options->engine.store);
+  g_autoptr(GString) dropped = g_string_new(NULL);
+  for (char **item = items; *item != NULL; item++) {
+    g_autofree char *name = g_strndup(*item, strspn(*item, G_CSET_a_2_z "_"));
+    g_autofree char *given = g_strdup_printf("(^|,)%s($|[,=])", name);
+    if (*name != '\0' && strcmp(name, "existing") != 0 &&
+        !g_regex_match_simple(given, now, G_REGEX_RAW, 0))
+      g_string_append_printf(dropped, ",%s", *item);
+  }
+  return dropped->len > 0 ? g_strdup(dropped->str + 1) : NULL;
+}
+
+static void write_in(const char *dir, const char *name, const char *text) {
+  g_autofree char *path = g_build_filename(dir, name, NULL);
+  g_autoptr(GError) error = NULL;
+  if (!g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, &error))
+    g_info("the options of this mount are not remembered: %s", error->message);
+}
+
+void qfs_remount_remember(const QfsOptions *options, const char *mountpoint) {
+  if (options->is_brief)
+    return;
+  g_autofree char *text = qfs_options_others(options);
+  if (!options->is_etcd) {
+    write_in(options->engine.store, "options", text);
+    return;
+  }
+  g_autofree char *dir = runtime_dir(mountpoint), *pid = g_strdup_printf("%d\n", (int)getpid());
+  g_mkdir_with_parents(dir, 0700);
+  write_in(dir, "lock", pid);
+  write_in(dir, "options", text);
+}
+
+void qfs_remount_forget(const char *mountpoint, int daemon) {
+  g_autofree char *dir = runtime_dir(mountpoint), *options = file_in(dir),
+                  *lock = g_build_filename(dir, "lock", NULL);
+  if (daemon_in(dir) != daemon) /* the next mount has it already */
+    return;
+  unlink(options);
+  unlink(lock);
+  rmdir(dir);
+}
+
+char *qfs_remount_options(const QfsMount *mount) {
+  g_autofree char *dir = dir_of(mount);
+  if (dir == NULL)
+    return NULL;
+  g_autofree char *path = file_in(dir), *store = qfs_options_escape("store=", mount->source);
+  /* Anybody can mount with any source: what another user has written there is not recommended. */
+  g_autofree char *others =
+      mount->uid == geteuid() ? qfs_plain_read(path, OPTIONS_BYTES_MAX) : NULL;
+  if (qfs_mount_is_etcd(mount))
+    return g_steal_pointer(&others);
+  return g_strconcat(store, others != NULL && *others != '\0' ? "," : "", others, NULL);
+}
+
+char *qfs_remount_command(const QfsMount *mount) {
+  g_autofree char *options = qfs_remount_options(mount);
+  return qfs_remount_command_with(mount, options);
+}
+
+char *qfs_remount_command_with(const QfsMount *mount, const char *options) {
+  const char *unknown = qfs_mount_is_etcd(mount) ? "engine=etcd,endpoints=URLS" : "store=DIR";
+  g_autofree char *word = qfs_shell_word(options != NULL ? options : unknown),
+                  *path = qfs_shell_word(mount->path);
+  g_autofree char *program = qfs_shell_program();
+  /* it went with the mount */
+  const gboolean is_missing = access(mount->path, F_OK) != 0 && errno == ENOENT;
+  return g_strdup_printf("%s mount %s-o %s %s", program, is_missing ? "-c --remove " : "", word,
+                         path);
+}

@@ -1,0 +1,482 @@
+#include "fs/daemon/serve.h"
+
+#include "fs/cli/cli.h"
+#include "fs/control/metrics/http.h"
+#include "fs/control/status/disks.h"
+#include "fs/control/status/verdict.h"
+#include "fs/daemon/ephemeral.h"
+#include "fs/daemon/mount_users.h"
+#include "fs/daemon/process_limits.h"
+#include "fs/daemon/remount.h"
+#include "fs/daemon/watchdog.h"
+#include "fs/fs.h"
+#include "fs/util/log.h"
+#include "fs/util/printable.h"
+#include "fs/util/shell.h"
+#include "storage/files/exiting_process.h"
+#include "storage/files/plain_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* How long closing may take to bring all replicas level; what is left is done at the next start. */
+#define DROPPED "without these options of the last mount: %s"
+#define SETTLE_MS 1500
+/* After a plain umount(8) the former daemon needs a moment to close the store, on a busy machine a
+ * long one. */
+#define LOCK_PATIENCE_US (20 * G_USEC_PER_SEC)
+#define LOOK_US (2 * G_USEC_PER_SEC)
+/* An end that was asked for and hangs is cut short: the store survives that by design. */
+#define END_PATIENCE_S 30
+
+typedef struct {
+  QfsOptions *options;
+  QfsMountpoint *point;
+  QfsDaemon *daemon;
+  gboolean quiet;
+  QfsWatcher watcher;
+  char *temporary; /* directory of an ephemeral store */
+  char *dropped;   /* options that the last mount had, and this one has not; or NULL */
+  mode_t umask;    /* the user's */
+  QfsEngine *engine;
+  QfsMetricsHttp *metrics; /* NULL: not asked for */
+  gboolean held_up;        /* threads wait for disks that do not answer, and use all this */
+
+  GRWLock lock; /* protects what is below */
+  QfsFs *fs;    /* NULL: not mounted yet, or no more */
+  QfsOwnMount own;
+  gboolean ending; /* a signal asked for the end */
+} Serve;
+
+char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
+                         gboolean is_new) {
+  g_autofree char *program = qfs_shell_program();
+  const char *command = g_getenv("QUORUMFS_UNMOUNT");
+  g_autofree char *own = g_strdup_printf("%s umount", program);
+  g_autofree char *quoted = qfs_shell_word(mountpoint);
+  return g_strdup_printf("%s %s\n%sstore in %s\nunmount with: %s %s\n", what, mountpoint,
+                         is_new ? "new " : "", store,
+                         command != NULL && *command != '\0' ? command : own, quoted);
+}
+
+static void end_signals(sigset_t *set) {
+  sigemptyset(set);
+  sigaddset(set, SIGTERM);
+  sigaddset(set, SIGINT);
+  sigaddset(set, SIGHUP);
+}
+
+static gpointer handle_signals(gpointer data) {
+  Serve *serve = data;
+  sigset_t set;
+  end_signals(&set);
+  int number = 0;
+  while (sigwait(&set, &number) != 0)
+    ;
+  g_message("ending on signal %d", number);
+  g_rw_lock_writer_lock(&serve->lock);
+  serve->ending = TRUE;
+  if (serve->fs != NULL)
+    qfs_fs_stop(serve->fs);
+  g_rw_lock_writer_unlock(&serve->lock);
+  const struct timespec patience = {.tv_sec = END_PATIENCE_S};
+  while (sigtimedwait(&set, NULL, &patience) < 0 && errno == EINTR)
+    ;
+  g_warning("the end takes too long: detaching %s", serve->point->path);
+  const int root = qfs_own_mount_open(&serve->own, serve->point->path);
+  if (root >= 0)
+    qfs_own_mount_detach(root, serve->point->path, NULL);
+  qfs_log_flush();
+  _exit(CLI_FAILED);
+}
+
+static void key_changed(const char *key, gpointer user_data) {
+  Serve *serve = user_data;
+  g_rw_lock_reader_lock(&serve->lock);
+  if (serve->fs != NULL)
+    qfs_fs_key_changed(key, serve->fs);
+  g_rw_lock_reader_unlock(&serve->lock);
+}
+
+static char *metrics_text(gpointer user_data) {
+  Serve *serve = user_data;
+  g_rw_lock_reader_lock(&serve->lock);
+  char *text = serve->fs != NULL ? qfs_fs_metrics(serve->fs) : NULL;
+  g_rw_lock_reader_unlock(&serve->lock);
+  return text;
+}
+
+static gboolean serve_metrics(Serve *serve, GError **error) {
+  return serve->metrics == NULL ||
+         qfs_metrics_http_start(serve->metrics, metrics_text, serve, error);
+}
+
+/* What who mounts may not expect, a line each. */
+static char *describe_store(const Serve *serve) {
+  QfsEngineStatus *status = qfs_engine_status(serve->engine);
+  g_autoptr(ControlVerdict) verdict = control_verdict_new(status, serve->point->path);
+  g_autofree char *disks = qfs_disks_count(status) > 1 ? qfs_disks_describe(status) : NULL;
+  GString *out = g_string_new(NULL);
+  if (disks != NULL)
+    g_string_append_printf(out, "disks: %s\n", disks);
+  if (status->shared != NULL && status->shared->warning != NULL)
+    g_string_append_printf(out, "warning: %s\n", status->shared->warning);
+  if (serve->dropped != NULL)
+    g_string_append_printf(out, DROPPED "\n", serve->dropped);
+  if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
+    g_string_append_printf(out, "%s: %s; see 'quorumfs status'\n",
+                           control_health_title(verdict->health), verdict->summary);
+  qfs_engine_status_free(status);
+  return g_string_free(out, FALSE);
+}
+
+static void tell_ready(gpointer user_data) {
+  Serve *serve = user_data;
+  const QfsOptions *options = serve->options;
+  g_autofree char *name = qfs_options_store_name(&serve->engine->config);
+  g_autofree char *described =
+      qfs_serve_describe("mounted", serve->point->path, name, options->is_new);
+  g_autofree char *store = describe_store(serve);
+  g_autofree char *text =
+      serve->quiet ? g_strdup("") : g_strconcat(described, store, options->note, NULL);
+  if (!qfs_daemon_ready(serve->daemon, text)) {
+    g_warning("nobody waits for the mount any more: unmounting");
+    kill(getpid(), SIGTERM);
+  } else {
+    g_message("serving %s from %s", serve->point->path, name);
+  }
+}
+
+static gboolean make_temporary(Serve *serve, GError **error) {
+  serve->temporary = g_strdup(serve->options->temporary);
+  if (!serve->options->ephemeral)
+    return TRUE;
+  if (serve->temporary == NULL && (serve->temporary = qfs_temporary_make(error)) == NULL)
+    return FALSE;
+  serve->options->engine.store = g_build_filename(serve->temporary, "store", NULL);
+  serve->options->engine.temporary = TRUE;
+  return TRUE;
+}
+
+/* Runs the mount with standard error caught: libfuse and fusermount3 write there, and their lines
+ * belong into the one line of our error. Newly allocated; "" when nothing was said. */
+static char *mount_and_listen(const QfsFsConfig *config, QfsFs **out_fs, GError **error) {
+  /* The fusermount3 of auto_unmount lives on, and must not keep our caller's pipe open. */
+  int saved = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+  int heard = memfd_create("stderr", MFD_CLOEXEC);
+  if (heard >= 0)
+    dup2(heard, STDERR_FILENO);
+  *out_fs = qfs_fs_mount(config, error);
+  if (saved >= 0 && heard >= 0)
+    dup2(saved, STDERR_FILENO);
+  if (saved >= 0)
+    close(saved);
+  char *text = g_malloc0(4096);
+  if (heard >= 0) {
+    if (pread(heard, text, 4095, 0) < 0)
+      *text = '\0';
+    close(heard);
+  }
+  return g_strchomp(qfs_printable(text));
+}
+
+static gboolean prepare_mountpoint(Serve *serve, GError **error) {
+  umask(serve->umask);
+  gboolean prepared = qfs_mountpoint_prepare(serve->point, error);
+  umask(077);
+  return prepared;
+}
+
+/* Who goes on writing where a killed daemon's mount is must not find the bare directory: the new
+ * mount is made elsewhere and takes the place of the dead one in one step. Only root may do
+ * that. */
+static char *choose_passage(const Serve *serve, GError **error) {
+  return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error)
+                                               : NULL;
+}
+
+static gboolean leave_passage(Serve *serve, const char *passage, QfsFs **fs, GError **error) {
+  if (passage == NULL)
+    return TRUE;
+  const gboolean ok = *fs == NULL || qfs_mountpoint_take(serve->point, passage, error);
+  if (!ok)
+    g_clear_pointer(fs, qfs_fs_free);
+  rmdir(passage);
+  return ok;
+}
+
+static gboolean mount_store(Serve *serve, GError **error) {
+  GError *passage_error = NULL;
+  if (!prepare_mountpoint(serve, error))
+    return FALSE;
+  g_autofree char *passage = choose_passage(serve, &passage_error);
+  if (passage_error != NULL) {
+    g_propagate_error(error, passage_error);
+    return FALSE;
+  }
+  g_autofree char *fuse_string = qfs_options_fuse_string(serve->options);
+  const char *const fuse_options[] = {fuse_string, NULL};
+  const QfsFsConfig config = {
+      .engine = serve->engine,
+      .mountpoint = serve->point->path,
+      .mount_on = passage,
+      .uid = geteuid(),
+      .gid = getegid(),
+      .fuse_options = fuse_options,
+      .uring = serve->options->uring,
+      .cached_names = serve->options->cached_names,
+      .metrics_url = serve->metrics != NULL ? qfs_metrics_http_url(serve->metrics) : NULL,
+      .noatime = qfs_options_has_fuse(serve->options, "noatime") ||
+                 qfs_options_has_fuse(serve->options, "ro"),
+      .nodiratime = serve->options->nodiratime,
+      .ready = tell_ready,
+      .ready_data = serve,
+  };
+  QfsFs *fs = NULL;
+  GError *mount_error = NULL;
+  g_autofree char *said = mount_and_listen(&config, &fs, &mount_error);
+  if (!leave_passage(serve, passage, &fs, error))
+    return FALSE;
+  if (fs == NULL) {
+    for (char *line_end = said; (line_end = strchr(line_end, '\n')) != NULL;)
+      *line_end = ';';
+    if (*said != '\0')
+      g_prefix_error(&mount_error, "%s: ", said);
+    g_propagate_error(error, mount_error);
+    return FALSE;
+  }
+  if (*said != '\0')
+    fprintf(stderr, "%s\n", said);
+  g_rw_lock_writer_lock(&serve->lock);
+  serve->fs = fs;
+  serve->own = qfs_fs_own_mount(fs);
+  gboolean ending = serve->ending;
+  g_rw_lock_writer_unlock(&serve->lock);
+  if (ending)
+    qfs_fs_stop(fs);
+  return TRUE;
+}
+
+static void unmount_store(Serve *serve) {
+  g_rw_lock_writer_lock(&serve->lock);
+  QfsFs *fs = g_steal_pointer(&serve->fs);
+  g_rw_lock_writer_unlock(&serve->lock);
+  qfs_fs_free(fs);
+}
+
+/* Where the store `dir` is mounted, as far as this process sees mounts; newly allocated, NULL:
+ * nowhere. */
+static char *find_mount_of(const char *dir) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  for (guint i = 0; i < mounts->len; i++) {
+    const QfsMount *mount = g_ptr_array_index(mounts, i);
+    if (strcmp(mount->source, dir) == 0 && !qfs_mountpoint_is_dead(mount->path))
+      return g_strdup(mount->path);
+  }
+  return NULL;
+}
+
+/* The mount of a `quorumfs copy` does not count: it ends a moment after the command was killed. */
+static gboolean is_mounted(const char *dir) {
+  g_autofree char *path = find_mount_of(dir);
+  return path != NULL && !qfs_temporary_has(path);
+}
+
+/* The process that has the store, or had it last; 0: it is not known. */
+static int holder_of(const char *store) {
+  g_autofree char *path = store != NULL ? g_build_filename(store, "lock", NULL) : NULL;
+  g_autofree char *holder = path != NULL ? qfs_plain_read(path, 31) : NULL;
+  return holder != NULL ? atoi(holder) : 0;
+}
+
+/* The engine knows the process that has the store, and no mounts. */
+static void explain_lock(const char *store, GError *error) {
+  g_autofree char *path = find_mount_of(store), *said = error->message;
+  const int holder = holder_of(store);
+  g_autofree char *users = path == NULL ? qfs_mount_users_of(holder) : NULL;
+  if (path != NULL)
+    error->message = g_strdup_printf(
+        "%s, on %s; a second store has a directory of its own: -o store=DIR", said, path);
+  else if (cli_process_is_stopped(holder))
+    error->message =
+        g_strdup_printf("%s, which is stopped; 'kill -CONT %d' lets it go on, 'kill -9 %d' ends it",
+                        said, holder, holder);
+  else if (users != NULL)
+    error->message = g_strdup_printf("%s, which was detached while in use by %s", said, users);
+  else if (holder > 0 && !qfs_process_is_dying(holder)) /* in another mount namespace */
+    error->message = g_strdup_printf("%s; 'kill %d' unmounts it and ends it", said, holder);
+  else
+    error->message = g_steal_pointer(&said);
+}
+
+/* How long to wait for a port that is taken: umount(8) returns before the former daemon has given
+ * it, and the store, back. */
+static gint64 port_patience_us(const char *store) {
+  if (store == NULL) /* no lock tells whether there is a former daemon */
+    return LOOK_US;
+  const int pid = holder_of(store);
+  const gboolean is_running = pid > 0 && (kill(pid, 0) == 0 || errno == EPERM);
+  return is_running && !is_mounted(store) ? LOCK_PATIENCE_US : 0;
+}
+
+/* Before anything is made: a port that others have is a wrong option. */
+static gboolean listen_for_metrics(Serve *serve, GError **error) {
+  const QfsOptions *options = serve->options;
+  if (options->metrics_len == 0)
+    return TRUE;
+  serve->metrics =
+      qfs_metrics_http_listen((const struct sockaddr *)&options->metrics, options->metrics_len,
+                              port_patience_us(options->engine.store), error);
+  return serve->metrics != NULL;
+}
+
+static QfsEngine *open_etcd(Serve *serve, GError **error) {
+  QfsEngineConfig *config = &serve->options->engine;
+  config->etcd.host_name = g_strdup_printf("%s:%s", g_get_host_name(), serve->point->path);
+  QfsEngine *engine = qfs_engine_open_etcd(config, error);
+  if (engine == NULL)
+    return NULL;
+  QfsEngineStatus *status = qfs_engine_status(engine);
+  serve->options->is_new = status->shared->is_new;
+  qfs_engine_status_free(status);
+  return engine;
+}
+
+static QfsEngine *open_embedded(Serve *serve, GError **error) {
+  const QfsEngineConfig *config = &serve->options->engine;
+  gint64 until_us = g_get_monotonic_time() + LOCK_PATIENCE_US,
+         look_us = until_us - LOCK_PATIENCE_US + LOOK_US;
+  for (;;) {
+    GError *failure = NULL;
+    QfsEngine *engine = qfs_engine_open_embedded(config, key_changed, serve, &failure);
+    /* who keeps files open, or is stopped, may do so for long */
+    if (engine == NULL && g_get_monotonic_time() > look_us) {
+      const int holder = holder_of(config->store);
+      g_autofree char *users = qfs_mount_users_of(holder);
+      until_us = users != NULL || cli_process_is_stopped(holder) ? look_us : until_us;
+      look_us = G_MAXINT64;
+    }
+    if (engine != NULL)
+      return engine;
+    if (!g_error_matches(failure, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED) ||
+        g_get_monotonic_time() > until_us || is_mounted(config->store)) {
+      g_propagate_error(error, failure);
+      return NULL;
+    }
+    g_error_free(failure);
+    g_usleep(20000);
+  }
+}
+
+/* The exit status; *error when the start failed. */
+static int run(Serve *serve, GError **error) {
+  if (!qfs_limits_prepare(serve->options->engine.nodes, error))
+    return CLI_FAILED;
+  if (!listen_for_metrics(serve, error))
+    return CLI_USAGE;
+  /* A missing mountpoint is made before the store: what can't be made leaves no store behind. */
+  if (serve->point->missing && !prepare_mountpoint(serve, error)) {
+    qfs_mountpoint_withdraw(serve->point);
+    return CLI_USAGE;
+  }
+  if (!make_temporary(serve, error)) {
+    qfs_mountpoint_withdraw(serve->point);
+    return CLI_FAILED;
+  }
+  GError *open_error = NULL;
+  serve->engine =
+      serve->options->is_etcd ? open_etcd(serve, &open_error) : open_embedded(serve, &open_error);
+  if (serve->engine == NULL) {
+    qfs_mountpoint_withdraw(serve->point);
+    gboolean usage = g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG) ||
+                     g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED);
+    if (g_error_matches(open_error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_LOCKED))
+      explain_lock(serve->options->engine.store, open_error);
+    g_propagate_error(error, open_error);
+    return usage ? CLI_USAGE : CLI_FAILED;
+  }
+  serve->dropped = qfs_remount_dropped(serve->options);
+  if (serve->dropped != NULL && serve->quiet)
+    g_message(DROPPED, serve->dropped);
+  qfs_remount_remember(serve->options, serve->point->path);
+  int result = CLI_FAILED;
+  if (serve_metrics(serve, error) && mount_store(serve, error)) {
+    if (!qfs_rescue_watch(&serve->watcher, serve->own.minor,
+                          qfs_metrics_http_socket(serve->metrics)))
+      g_info("no watcher: %s cannot be freed at once if this process is killed",
+             serve->point->path);
+    result = qfs_fs_run(serve->fs) == 0 ? CLI_OK : CLI_FAILED;
+    qfs_daemon_ending(serve->daemon);
+    /* first of all: the next mount may want the port */
+    g_clear_pointer(&serve->metrics, qfs_metrics_http_free);
+    unmount_store(serve);
+    /* Before the store is closed: who waits for it finds the mountpoint gone, and makes it. */
+    if (serve->point->remove)
+      qfs_mountpoint_withdraw(serve->point);
+    qfs_mountpoint_remove_marked(serve->point->path);
+  } else {
+    qfs_mountpoint_withdraw(serve->point);
+  }
+  if (serve->options->is_etcd)
+    qfs_remount_forget(serve->point->path, getpid());
+  serve->held_up = !qfs_engine_close(serve->engine, SETTLE_MS);
+  return result;
+}
+
+int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboolean quiet) {
+  static Serve serve; /* the signal thread waits with it until the process ends */
+  sigset_t set;
+  serve.options = options;
+  serve.point = point;
+  serve.daemon = daemon;
+  serve.quiet = quiet;
+  qfs_log_init(daemon->pipe_fd < 0, point->path);
+  g_rw_lock_init(&serve.lock);
+  signal(SIGXFSZ, SIG_IGN); /* a limit of file sizes is a full disk, and no end of the daemon */
+  /* Values of any mode are in the store: its files are for their owner only. */
+  serve.umask = umask(077);
+  if (chdir("/") != 0)
+    g_warning("/: %s", g_strerror(errno));
+  serve.watcher = qfs_rescue_start();
+  end_signals(&set);
+  pthread_sigmask(SIG_BLOCK, &set, NULL);
+  g_thread_unref(g_thread_new("signals", handle_signals, &serve));
+  GError *error = NULL;
+  int status = run(&serve, &error);
+  qfs_metrics_http_free(serve.metrics);
+  qfs_temporary_remove(serve.temporary);
+  /* Told only now: who hears of a failure may try again at once. */
+  if (error != NULL) {
+    qfs_daemon_failed(daemon, status, error->message);
+    g_error_free(error);
+  } else if (daemon->pipe_fd >= 0) {
+    status = CLI_FAILED;
+    qfs_daemon_failed(daemon, status, "unmounted before it served");
+  } else {
+    g_message("unmounted %s", point->path);
+  }
+  qfs_log_flush();
+  if (serve.held_up)
+    _exit(status);
+  return status;
+}
+
+int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child) {
+  const pid_t parent = getpid();
+  QfsDaemon daemon = {0};
+  int status;
+  if (qfs_daemon_start(&daemon, FALSE, &status)) {
+    qfs_end_with_parent(parent);
+    exit(qfs_serve(options, point, &daemon, TRUE));
+  }
+  *out_child = daemon.process;
+  return status;
+}

@@ -1,0 +1,157 @@
+/* watchdog.c - see watchdog.h. */
+#include "fs/daemon/watchdog.h"
+
+#include "fs/daemon/remount.h"
+#include "storage/files/exiting_process.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* The "abort" file of the connection, open for writing; -1: not within reach. It stays bound to
+ * that connection: once that is gone a write does nothing, although another mount may bear its
+ * number. */
+static int open_abort(guint minor) {
+  g_autofree char *name = g_strdup_printf("%u/abort", minor);
+  g_autofree char *path = g_build_filename("/sys/fs/fuse/connections", name, NULL);
+  int fd = open(path, O_WRONLY | O_CLOEXEC);
+  if (fd >= 0 || errno != ENOENT)
+    return fd;
+  /* Containers often have no fusectl mounted: root can reach it without mounting it. */
+  int context = fsopen("fusectl", FSOPEN_CLOEXEC);
+  if (context < 0)
+    return -1;
+  int mount = fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
+                  ? fsmount(context, FSMOUNT_CLOEXEC, 0)
+                  : -1;
+  fd = mount >= 0 ? openat(mount, name, O_WRONLY | O_CLOEXEC) : -1;
+  if (mount >= 0)
+    close(mount);
+  close(context);
+  return fd;
+}
+
+/* --- the watcher --- */
+
+/* A message of one byte that carries a descriptor. */
+typedef struct {
+  struct msghdr header;
+  struct iovec data;
+  char byte;
+  _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+} Parcel;
+
+static void parcel_init(Parcel *parcel) {
+  *parcel = (Parcel){.byte = 0};
+  parcel->data = (struct iovec){&parcel->byte, 1};
+  parcel->header = (struct msghdr){.msg_iov = &parcel->data,
+                                   .msg_iovlen = 1,
+                                   .msg_control = parcel->control,
+                                   .msg_controllen = sizeof parcel->control};
+}
+
+static gboolean send_descriptor(int channel, int fd) {
+  Parcel parcel;
+  parcel_init(&parcel);
+  struct cmsghdr *part = CMSG_FIRSTHDR(&parcel.header);
+  *part = (struct cmsghdr){
+      .cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+  memcpy(CMSG_DATA(part), &fd, sizeof fd);
+  return sendmsg(channel, &parcel.header, MSG_NOSIGNAL) == 1;
+}
+
+/* -1: the sender closed the channel. */
+static int receive_descriptor(int channel) {
+  Parcel parcel;
+  parcel_init(&parcel);
+  int fd = -1;
+  const gboolean is_there = recvmsg(channel, &parcel.header, 0) == 1;
+  const struct cmsghdr *part = is_there ? CMSG_FIRSTHDR(&parcel.header) : NULL;
+  if (part != NULL && part->cmsg_type == SCM_RIGHTS)
+    memcpy(&fd, CMSG_DATA(part), sizeof fd);
+  return fd;
+}
+
+G_GNUC_NORETURN static void watch(int channel, pid_t parent) {
+  sigset_t set;
+  sigfillset(&set);
+  sigprocmask(SIG_SETMASK, &set, NULL);
+  setsid();
+  prctl(PR_SET_NAME, "qfs-watcher");
+  prctl(PR_SET_PDEATHSIG, SIGUSR1);
+  dup2(channel, STDIN_FILENO);
+  syscall(SYS_close_range, 1U, UINT_MAX, 0U);
+  const int abort_fd = receive_descriptor(STDIN_FILENO);
+  if (abort_fd < 0)
+    _exit(0);
+  const int listens_at = receive_descriptor(STDIN_FILENO);
+  dup2(abort_fd, STDIN_FILENO);
+  close(abort_fd);
+  sigemptyset(&set);
+  sigaddset(&set, SIGUSR1);
+  int number = 0;
+  if (getppid() == parent)
+    while (sigwait(&set, &number) != 0)
+      ;
+  while (write(STDIN_FILENO, "1", 1) < 0 && errno == EINTR)
+    ;
+  shutdown(listens_at, SHUT_RDWR);
+  _exit(0);
+}
+
+QfsWatcher qfs_rescue_start(void) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+    return (QfsWatcher){.channel = -1};
+  const pid_t parent = getpid();
+  const pid_t child = fork();
+  if (child == 0)
+    watch(ends[1], parent);
+  close(ends[1]);
+  return (QfsWatcher){.process = child, .channel = ends[0]};
+}
+
+gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at) {
+  const int fd = minor != 0 && watcher->process > 0 ? open_abort(minor) : -1;
+  const gboolean ok = fd >= 0 && send_descriptor(watcher->channel, fd) &&
+                      (listens_at < 0 || send_descriptor(watcher->channel, listens_at));
+  if (fd >= 0)
+    close(fd);
+  if (watcher->channel >= 0)
+    close(watcher->channel);
+  watcher->channel = -1;
+  if (!ok && watcher->process > 0)
+    waitpid(watcher->process, NULL, 0);
+  return ok;
+}
+
+/* --- what a watcher left --- */
+
+static void abort_connection(guint minor) {
+  int fd = open_abort(minor);
+  if (fd < 0)
+    return;
+  if (write(fd, "1", 1) != 1)
+    g_debug("connection %u: %s", minor, g_strerror(errno));
+  close(fd);
+}
+
+void qfs_rescue_mounts(void) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  for (guint i = 0; i < mounts->len; i++) {
+    const QfsMount *mount = g_ptr_array_index(mounts, i);
+    const int daemon = qfs_remount_daemon(mount);
+    if (daemon > 0 && qfs_process_is_dying(daemon))
+      abort_connection(mount->minor);
+  }
+}

@@ -1,0 +1,112 @@
+#!/usr/bin/env bash
+# deb.sh BUILD SOURCE VERSION - makes BUILD/quorumfs_VERSION_ARCHITECTURE.deb of what `meson install` installs.
+#
+# `ninja -C build deb` runs it. It uses dpkg-deb, not debhelper, which wants a directory debian/ at the top of the source.
+# The build may have any prefix, as the program does not know it: the package's is /usr.
+# DEBFULLNAME and DEBEMAIL name the maintainer.
+set -eu
+
+build=$1 source=$2 version=$3
+export LC_ALL=C.UTF-8
+
+for tool in dpkg-deb:dpkg dpkg-shlibdeps:dpkg-dev gzip:gzip; do
+  command -v "${tool%:*}" >/dev/null || {
+    echo "deb.sh: ${tool%:*} is missing: install the package ${tool#*:}" >&2
+    exit 1
+  }
+done
+
+work=$(mktemp -d)
+log=$build/meson-logs/install-log.txt
+trap 'rm -rf "$work"; [ ! -e "$log.own" ] || mv -f "$log.own" "$log"' EXIT
+umask 022
+root=$work/root
+docs=$root/usr/share/doc/quorumfs
+architecture=$(dpkg --print-architecture)
+
+install_files() {
+  local prefix
+  # `ninja uninstall` needs the log of the user's own installation.
+  [ ! -e "$log" ] || mv "$log" "$log.own"
+  DESTDIR=$work/installed meson install -C "$build" --no-rebuild --strip --quiet
+  rm -f "$log"
+  prefix=$(find "$work/installed" -path '*/bin/quorumfs' -printf '%h')
+  mkdir "$root"
+  mv "${prefix%/bin}" "$root/usr"
+  ln -sfn ../bin/quorumfs "$root/usr/sbin/mount.fuse.quorumfs"
+  # Debian's zsh looks there for what packages bring.
+  mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
+  # These name files below /usr.
+  install -m 644 "$source/fs/doc/quorumfs.1" "$root/usr/share/man/man1"
+  install -m 644 "$source/fs/dist/quorumfs@.service" "$root/usr/lib/systemd/system"
+  gzip -9n "$root"/usr/share/man/man1/*.1
+}
+
+# The entries of NEWS as Debian writes them.
+write_changelog() {
+  local maintainer=$1 line number='' date=''
+  while IFS= read -r line; do
+    if [[ $line =~ ^([0-9.]+)\ \((.*)\)$ ]]; then
+      [ -z "$number" ] || printf '\n -- %s  %s\n\n' "$maintainer" "$date"
+      number=${BASH_REMATCH[1]} date=$(date -uR -d "${BASH_REMATCH[2]}")
+      printf 'quorumfs (%s) unstable; urgency=medium\n\n' "$number"
+    elif [ -n "$number" ] && [ -n "$line" ]; then
+      printf '  %s\n' "${line/#- /* }"
+    fi
+  done <"$source/fs/doc/NEWS"
+  printf '\n -- %s  %s\n' "$maintainer" "$date"
+}
+
+write_copyright() {
+  cat <<'END'
+Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/
+Upstream-Name: quorumfs
+
+Files: *
+END
+  sed -n 's/^Copyright (c) /Copyright: /p' "$source/LICENSE"
+  echo 'License: Expat'
+  sed -e '1,/^Copyright/d' "$source/LICENSE" | sed -e '1d' -e 's/^$/./' -e 's/^/ /'
+}
+
+# dpkg-shlibdeps reads debian/control of the working directory.
+find_libraries() {
+  mkdir "$work/debian"
+  printf 'Source: quorumfs\n\nPackage: quorumfs\nArchitecture: any\n' >"$work/debian/control"
+  (cd "$work" && dpkg-shlibdeps -O -e"$root/usr/bin/quorumfs" -e"$root/usr/lib/quorumfs/quorumfs-etcd.so") |
+    sed -n 's/^shlibs:Depends=//p'
+}
+
+write_control() {
+  local maintainer=$1 libraries
+  libraries=$(find_libraries)
+  [ -n "$libraries" ]
+  cat <<END
+Package: quorumfs
+Version: $version
+Architecture: $architecture
+Maintainer: $maintainer
+Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
+Depends: $libraries, glib-networking, fuse3
+Section: utils
+Priority: optional
+Description: replicated key-value store whose keys are files
+ quorumfs mounts a store of keys and values as a filesystem: a key is a path
+ in the mount, its value is the file's content. Each key lies on several of
+ the store's nodes, and a write succeeds when a majority of these has it.
+END
+}
+
+install_files
+maintainer="${DEBFULLNAME:-The quorumfs authors} <${DEBEMAIL:-quorumfs@quorumfs.invalid}>"
+write_changelog "$maintainer" | gzip -9n >"$docs/changelog.gz"
+write_copyright >"$docs/copyright"
+mkdir "$root/DEBIAN"
+write_control "$maintainer" >"$work/control"
+mv "$work/control" "$root/DEBIAN/control"
+(cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$work/md5sums"
+mv "$work/md5sums" "$root/DEBIAN/md5sums"
+package=quorumfs_${version}_$architecture.deb
+dpkg-deb --root-owner-group --build "$root" "$work/$package" >/dev/null
+mv "$work/$package" "$build/$package"
+echo "$build/$package"

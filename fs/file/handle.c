@@ -1,0 +1,441 @@
+/* handle.c - see handle.h. */
+#include "fs/file/page_cache.h"
+#include "fs/file/readers_and_truncation.h"
+
+#include <fcntl.h>
+
+/* --- life --- */
+
+QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind, int flags) {
+  QfsHandle *handle = g_slice_new0(QfsHandle);
+  handle->inode = qfs_inode_ref_locked(inode);
+  handle->refs = 1;
+  handle->kind = kind;
+  handle->opened_us = handle->active_us = g_get_monotonic_time();
+  handle->flags = flags;
+  handle->link.data = handle;
+  handle->before_link.data = handle;
+  handle->closing_link.data = handle;
+  g_queue_push_tail_link(&inode->handles, &handle->link);
+  return handle;
+}
+
+QfsHandle *qfs_handle_ref_locked(QfsHandle *handle) {
+  handle->refs++;
+  return handle;
+}
+
+void qfs_handle_unref_locked(QfsFs *fs, QfsHandle *handle) {
+  if (--handle->refs > 0)
+    return;
+  qfs_inode_unref_locked(fs, handle->inode);
+  qfs_record_unref(handle->seen);
+  g_slice_free(QfsHandle, handle);
+}
+
+void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
+  QfsHandle *handle = (QfsHandle *)(gsize)fh;
+  g_mutex_lock(&fs->lock);
+  handle->closed = TRUE;
+  if (handle->owes && !handle->failed && !handle->first_write) {
+    handle->announced = TRUE;
+    handle->inode->blocked++;
+    handle->closing = ++fs->last_closing;
+    g_queue_push_tail_link(&fs->closings, &handle->closing_link);
+  }
+  g_mutex_unlock(&fs->lock);
+}
+
+void qfs_handle_announce_write(QfsFs *fs, guint64 fh) {
+  QfsHandle *handle = (QfsHandle *)(gsize)fh;
+  g_mutex_lock(&fs->lock);
+  handle->writes++;
+  qfs_meeting_active_locked(handle);
+  g_mutex_unlock(&fs->lock);
+}
+
+void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread) {
+  g_mutex_lock(&fs->lock);
+  const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
+  for (GList *l = inode != NULL ? inode->handles.head : NULL; l != NULL; l = l->next)
+    if (((QfsHandle *)l->data)->thread == thread)
+      ((QfsHandle *)l->data)->slept_us = 0;
+  g_mutex_unlock(&fs->lock);
+}
+
+void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes) {
+  if (owes != handle->owes)
+    g_atomic_int_add(&fs->debts, owes ? 1 : -1);
+  handle->owes = owes;
+}
+
+static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
+
+static void orphan_removed(QfsRequest *request, gpointer user_data) {
+  QfsFs *fs = user_data;
+  qfs_fs_log_failure(fs, "remove of unlinked file", request->key, request->status);
+  qfs_fs_request_end(fs, request);
+}
+
+void qfs_handle_remove_orphan(QfsFs *fs, char *key) {
+  if (key == NULL)
+    return;
+  qfs_fs_submit(fs, qfs_request_new(QFS_REQUEST_REMOVE, key, orphan_removed, fs));
+  g_free(key);
+}
+
+/* A creation that was never published and never will be: the name that the kernel knows is wrong.
+ */
+static void give_up_locked(QfsFs *fs, QfsInode *inode) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(inode->key, &dir_len, &name);
+  qfs_notify_entry(fs->notify, inode->parent->ino, name, FALSE);
+  qfs_inode_settle_pending_locked(fs, inode);
+  if (inode->record == NULL)
+    qfs_inode_unname_locked(fs, inode, NULL);
+}
+
+char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
+  if (!g_queue_is_empty(&inode->handles) || inode->mutations > 0)
+    return NULL;
+  if (inode->pending)
+    give_up_locked(fs, inode);
+  if (inode->named || inode->control || inode->key == NULL ||
+      !qfs_key_is_in(inode->key, QFS_ORPHAN_DIR))
+    return NULL;
+  if (inode->nlookup > 0 && !g_atomic_int_get(&fs->closing))
+    return NULL;             /* an OPEN may be on its way, or O_PATH lead here */
+  char *orphan = inode->key; /* nobody can write to it any more */
+  inode->key = NULL;
+  return orphan;
+}
+
+/* The handle is gone for everybody. Lock held, released. */
+static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
+  QfsInode *inode = handle->inode;
+  pins = qfs_meeting_closed_locked(fs, handle, pins);
+  g_queue_unlink(&inode->handles, &handle->link);
+  if (handle->announced)
+    g_queue_unlink(&fs->closings, &handle->closing_link);
+  qfs_handle_set_owes_locked(fs, handle, FALSE);
+  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  qfs_inode_trim_locked(inode);
+  GSList *woken = qfs_inode_wake_locked(inode);
+  g_mutex_unlock(&fs->lock);
+
+  qfs_fs_drop_pins(fs, pins);
+  qfs_handle_remove_orphan(fs, orphan);
+  if (handle->control != NULL)
+    qfs_control_close(handle->control);
+  qfs_calls_run(woken);
+  g_mutex_lock(&fs->lock);
+  qfs_handle_unref_locked(fs, handle);
+  g_mutex_unlock(&fs->lock);
+}
+
+void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
+  g_mutex_lock(&fs->lock);
+  GSList *pins = qfs_handle_unpin_locked(handle, NULL);
+  gboolean publish =
+      handle->announced || (handle->owes && !aborted && !handle->failed && !handle->first_write);
+  if (!publish) {
+    finish_unlock(fs, handle, pins);
+    return;
+  }
+  g_assert(pins == NULL); /* writers pin nothing */
+  start_publication_unlock(fs, handle->inode, handle, NULL);
+}
+
+/* --- pins --- */
+
+GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
+  if (handle->pin != NULL)
+    pins = g_slist_prepend(pins, g_steal_pointer(&handle->pin));
+  handle->pinned = FALSE;
+  return pins;
+}
+
+/* H2: their truncations are published, and they must not truncate again. */
+static void end_replacing_locked(QfsInode *inode) {
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (!handle->owes && !handle->first_write)
+      handle->replacing = FALSE;
+  }
+}
+
+GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, GSList *pins) {
+  QfsRecord *record = inode->known == QFS_KNOWN_ALL ? inode->record : NULL;
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->pinned && (handle->pin != NULL ? handle->pin->timestamp : 0) < since)
+      continue; /* it reads the value before */
+    if (handle->pin != NULL && record != NULL &&
+        qfs_object_equal(handle->pin->object, record->object)) {
+      qfs_record_unref(handle->pin); /* the object stays pinned */
+      handle->pin = qfs_record_ref(record);
+    } else {
+      pins = qfs_handle_unpin_locked(handle, pins);
+    }
+  }
+  if (since != 0)
+    return pins;
+  end_replacing_locked(inode);
+  return qfs_meeting_changed_locked(fs, inode, pins);
+}
+
+gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record) {
+  QfsFs *fs = call->fs;
+  QfsRecord *old = call->pin;
+  if (record == old)
+    return FALSE;
+  call->pin = record != NULL ? qfs_record_ref(record) : NULL;
+  if ((old == NULL || qfs_object_is_none(old->object)) &&
+      (record == NULL || qfs_object_is_none(record->object))) {
+    qfs_record_unref(old);
+    return FALSE;
+  }
+  g_mutex_unlock(&fs->lock);
+  if (record != NULL)
+    qfs_engine_pin(fs->engine, call->pin->object);
+  if (old != NULL)
+    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, old));
+  qfs_call_run(call);
+  return TRUE;
+}
+
+void qfs_fs_drop_pins(QfsFs *fs, GSList *pins) {
+  for (GSList *l = pins; l != NULL; l = l->next) {
+    QfsRecord *record = l->data;
+    qfs_engine_unpin(fs->engine, record->object);
+    qfs_record_unref(record);
+  }
+  g_slist_free(pins);
+}
+
+/* --- publication --- */
+
+gboolean qfs_inode_owes_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->owes && !handle->failed)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+void qfs_inode_clear_debts_locked(QfsFs *fs, QfsInode *inode) {
+  for (GList *l = inode->handles.head; l != NULL; l = l->next)
+    qfs_handle_set_owes_locked(fs, l->data, FALSE);
+}
+
+typedef struct {
+  QfsFs *fs;
+  QfsInode *inode;
+  QfsHandle *closing; /* its RELEASE; stays registered until the publication ended, so that others'
+                       * writes can still cancel its debt */
+  QfsCall *call;      /* referenced, or NULL */
+  guint64 generation;
+  guint attempts;
+} Publication;
+
+static void publication_submit_unlock(Publication *pub);
+
+static void publication_end_unlock(Publication *pub) {
+  QfsFs *fs = pub->fs;
+  QfsInode *inode = pub->inode;
+  inode->blocked--;
+  if (pub->closing != NULL) {
+    finish_unlock(fs, pub->closing, NULL);
+  } else {
+    GSList *woken = qfs_inode_wake_locked(inode);
+    g_mutex_unlock(&fs->lock);
+    qfs_calls_run(woken);
+  }
+  if (pub->call != NULL)
+    qfs_call_unref(pub->call);
+  qfs_inode_unref(fs, inode);
+  g_slice_free(Publication, pub);
+}
+
+static void publication_done(QfsRequest *request, gpointer user_data) {
+  Publication *pub = user_data;
+  QfsFs *fs = pub->fs;
+  QfsInode *inode = pub->inode;
+  QfsStatus status = request->status;
+  gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
+  g_mutex_lock(&fs->lock);
+  qfs_inode_mutated_locked(fs, inode, request, pub->generation);
+  if (status == QFS_STALE && inode->record != NULL && qfs_inode_owes_locked(inode) &&
+      inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
+    /* Something submitted before the truncation came in between: build on that. */
+    publication_submit_unlock(pub);
+    qfs_fs_request_end(fs, request);
+    return;
+  }
+  gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
+  if (status == QFS_OK || newer) { /* newer: published by somebody else since the open */
+    qfs_inode_clear_debts_locked(fs, inode);
+    qfs_inode_settle_pending_locked(fs, inode);
+  } else if (pub->call != NULL) {
+    pub->call->failure = status;
+  }
+  const gboolean is_untold = !newer && pub->call == NULL;
+  publication_end_unlock(pub);
+  if (is_untold)
+    qfs_fs_log_failure(fs, "publication of an emptied file", request->key, status);
+  qfs_fs_request_end(fs, request);
+}
+
+/* All who truncated were root. */
+static gboolean keeps_setid_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->owes && !handle->keeps_setid)
+      return FALSE;
+  }
+  return TRUE;
+}
+
+void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write) {
+  /* The kernel took the file for a new one, and checked nothing. `quorumfs put` may have made it.
+   * For a shared store see fs/multihost/retry.c. */
+  write->flags |= QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_shared ? QFS_WRITE_OWN : 0);
+  write->number = inode->st_ino;
+  write->attr = inode->attr;
+  write->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
+}
+
+static void publication_submit_unlock(Publication *pub) {
+  QfsFs *fs = pub->fs;
+  QfsInode *inode = pub->inode;
+  if (inode->key == NULL || !qfs_inode_owes_locked(inode)) { /* renamed over, or cancelled */
+    qfs_inode_clear_debts_locked(fs, inode);
+    publication_end_unlock(pub);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, publication_done, pub);
+  request->data = g_bytes_new_static("", 0);
+  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PROMISED;
+  request->now_ns = inode->pending ? 0 : qfs_inode_emptied_ns_locked(inode);
+  if (keeps_setid_locked(inode))
+    request->flags |= QFS_WRITE_KEEP_SETID;
+  if (inode->pending) {
+    request->flags |= QFS_WRITE_EXCLUSIVE;
+    qfs_creation_describe_locked(fs, inode, request);
+  } else if (inode->record != NULL && (!fs->is_shared || inode->mutations > 0)) {
+    /* Not against other hosts: one that keeps appending would keep the truncation out. */
+    request->flags |= QFS_WRITE_IF_TIMESTAMP;
+    request->if_timestamp = inode->record->timestamp;
+  }
+  pub->generation = fs->generation;
+  inode->mutations++;
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_submit_for(fs, inode, request);
+}
+
+/* Publishes what is owed: on behalf of a RELEASE, or of a call that needs it done first. */
+static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
+                                     QfsCall *call) {
+  Publication *pub = g_slice_new0(Publication);
+  pub->fs = fs;
+  pub->inode = qfs_inode_ref_locked(inode);
+  pub->closing = closing;
+  if (closing == NULL || !closing->announced)
+    inode->blocked++;
+  if (call != NULL) {
+    pub->call = qfs_call_ref(call);
+    qfs_call_park_locked(call, inode, 0);
+  }
+  publication_submit_unlock(pub);
+}
+
+/* Was it made, and nothing done with it for so long? */
+static gboolean stays_empty_locked(QfsInode *inode) {
+  const QfsHandle *handle = g_queue_peek_head(&inode->handles);
+  return inode->pending && inode->blocked == 0 && inode->mutations == 0 && handle != NULL &&
+         handle->active_us <= g_get_monotonic_time() - QFS_CREATION_US &&
+         qfs_inode_owes_locked(inode);
+}
+
+static void creations_due(gpointer data) {
+  QfsFs *fs = data;
+  g_autoptr(GPtrArray) due = g_ptr_array_new();
+  g_mutex_lock(&fs->lock);
+  fs->creations_armed = FALSE;
+  if (!g_atomic_int_get(&fs->closing)) {
+    for (const GList *l = fs->pending.head; l != NULL; l = l->next)
+      if (stays_empty_locked(l->data))
+        g_ptr_array_add(due, qfs_inode_ref_locked(l->data));
+    qfs_creation_publish_later_locked(fs);
+  }
+  g_mutex_unlock(&fs->lock);
+  for (guint i = 0; i < due->len; i++) {
+    g_mutex_lock(&fs->lock);
+    if (stays_empty_locked(due->pdata[i]))
+      start_publication_unlock(fs, due->pdata[i], NULL, NULL);
+    else
+      g_mutex_unlock(&fs->lock);
+    qfs_inode_unref(fs, due->pdata[i]);
+  }
+}
+
+void qfs_creation_publish_later_locked(QfsFs *fs) {
+  if (fs->creations_armed || g_queue_is_empty(&fs->pending))
+    return;
+  fs->creations_armed = TRUE;
+  qfs_timer_add(fs->timer, g_get_monotonic_time() + QFS_CREATION_US / 4, creations_due, fs);
+}
+
+/* H4. Lock held, released. */
+static void start_or_park_unlock(QfsCall *call) {
+  const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
+  if (oldest != NULL && oldest->closing <= call->last_closing) {
+    qfs_call_park_locked(call, oldest->inode, 0);
+    g_mutex_unlock(&call->fs->lock);
+    return;
+  }
+  g_mutex_unlock(&call->fs->lock);
+  call->run = call->run_later;
+  call->start(call);
+}
+
+static void run_after_closings(QfsCall *call) {
+  g_mutex_lock(&call->fs->lock);
+  start_or_park_unlock(call);
+}
+
+void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
+  if (g_atomic_int_get(&call->fs->debts) == 0) { /* the usual case, without the lock */
+    start(call);
+    return;
+  }
+  call->start = start;
+  call->run_later = call->run;
+  call->run = run_after_closings;
+  g_mutex_lock(&call->fs->lock);
+  call->last_closing = call->fs->last_closing;
+  start_or_park_unlock(call);
+}
+
+gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what) {
+  if (inode == NULL)
+    return FALSE;
+  if (call->failure != QFS_OK) {
+    g_mutex_unlock(&call->fs->lock);
+    qfs_call_reply_status(call, "publication before the change", call->failure);
+    return TRUE;
+  }
+  if (inode->blocked > 0) {
+    qfs_call_park_locked(call, inode, 0);
+    g_mutex_unlock(&call->fs->lock);
+    return TRUE;
+  }
+  if ((what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending)) &&
+      qfs_inode_owes_locked(inode)) {
+    start_publication_unlock(call->fs, inode, NULL, call);
+    return TRUE;
+  }
+  return FALSE;
+}

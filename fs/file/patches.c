@@ -1,0 +1,206 @@
+/* patches.c - see patches.h. */
+#include "fs/file/patches.h"
+#include "fs/file/handle.h"
+
+#define PATCH_MAX_BYTES (QFS_CHUNK_SIZE / 2)
+#define PER_CHUNK_MAX 16
+#define PER_MOUNT_MAX 32768
+#define QUIET_US G_USEC_PER_SEC
+#define LOOK_US (QUIET_US / 2)
+#define JOIN_CHUNKS_MAX 16
+
+typedef struct {
+  QfsInode *inode;   /* referenced */
+  GTree *counts;     /* index of a chunk -> how many patches it has; both as pointers */
+  gint64 patched_us; /* the last time */
+} Patched;
+
+/* All but `fs`: fs->lock. */
+struct QfsPatches {
+  QfsFs *fs;
+  GHashTable *files;  /* QfsInode -> Patched */
+  guint total;        /* of all counts */
+  gboolean is_armed;  /* the timer runs */
+  QfsInode *joining;  /* referenced; NULL: no join is under way */
+  guint64 generation; /* fs->generation when it began */
+  gint64 until_us;    /* of an unmount; 0: there is none */
+};
+
+QfsPatches *qfs_patches_new(QfsFs *fs) {
+  QfsPatches *patches = g_new0(QfsPatches, 1);
+  patches->fs = fs;
+  patches->files = g_hash_table_new(NULL, NULL);
+  return patches;
+}
+
+/* ---- counting ---- */
+
+static gint by_index(gconstpointer a, gconstpointer b) {
+  return a < b ? -1 : a > b;
+}
+
+static guint count_of(const Patched *file, gsize index) {
+  return GPOINTER_TO_UINT(g_tree_lookup(file->counts, GSIZE_TO_POINTER(index)));
+}
+
+/* FALSE: it had no patch. */
+static gboolean forget_chunk(QfsPatches *patches, Patched *file, gsize index) {
+  patches->total -= count_of(file, index);
+  return g_tree_remove(file->counts, GSIZE_TO_POINTER(index));
+}
+
+static void forget_file(QfsPatches *patches, Patched *file) {
+  for (GTreeNode *at = g_tree_node_first(file->counts); at != NULL; at = g_tree_node_next(at))
+    patches->total -= GPOINTER_TO_UINT(g_tree_node_value(at));
+  g_hash_table_remove(patches->files, file->inode);
+  qfs_inode_unref_locked(patches->fs, file->inode);
+  g_tree_unref(file->counts);
+  g_free(file);
+}
+
+void qfs_patches_free(QfsPatches *patches) {
+  g_autoptr(GList) files = g_hash_table_get_values(patches->files);
+  for (const GList *l = files; l != NULL; l = l->next)
+    forget_file(patches, l->data);
+  g_hash_table_unref(patches->files);
+  g_free(patches);
+}
+
+/* Behind the last chunk that the write touches. */
+static guint64 end_index(const QfsRequest *write) {
+  return (write->offset + g_bytes_get_size(write->data) + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
+}
+
+void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write) {
+  if (patches->fs->is_shared || (write->flags & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
+      g_bytes_get_size(write->data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
+      patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->is_spacious))
+    return;
+  const Patched *file = g_hash_table_lookup(patches->files, inode);
+  for (gsize i = write->offset / QFS_CHUNK_SIZE; file != NULL && i < end_index(write); i++)
+    if (count_of(file, i) >= PER_CHUNK_MAX)
+      return;
+  write->flags |= QFS_WRITE_PATCH;
+}
+
+static void arm_locked(QfsPatches *patches);
+
+void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsRequest *write) {
+  Patched *file = g_hash_table_lookup(patches->files, inode);
+  if (file != NULL && (write->flags & QFS_WRITE_REPLACE)) {
+    forget_file(patches, file);
+    return;
+  }
+  if (file == NULL && write->is_patched) {
+    file = g_new(Patched, 1);
+    *file = (Patched){qfs_inode_ref_locked(inode), g_tree_new(by_index), 0};
+    g_hash_table_insert(patches->files, inode, file);
+    arm_locked(patches);
+  }
+  for (guint64 i = write->offset / QFS_CHUNK_SIZE; file != NULL && i < end_index(write); i++) {
+    if (write->is_patched) {
+      g_tree_insert(file->counts, GSIZE_TO_POINTER(i), GUINT_TO_POINTER(count_of(file, i) + 1));
+      patches->total++;
+      file->patched_us = g_get_monotonic_time();
+    } else if (MAX(write->offset, i * QFS_CHUNK_SIZE) < write->record->tail_offset) {
+      forget_chunk(patches, file, i); /* it was stored whole */
+    }
+  }
+}
+
+/* ---- joining ---- */
+
+static void join_next(QfsPatches *patches);
+
+static void joined(QfsRequest *request, gpointer user_data) {
+  QfsPatches *patches = user_data;
+  QfsFs *fs = patches->fs;
+  g_mutex_lock(&fs->lock);
+  QfsInode *inode = g_steal_pointer(&patches->joining);
+  Patched *file = g_hash_table_lookup(patches->files, inode);
+  qfs_inode_mutated_locked(fs, inode, request, patches->generation);
+  if (file != NULL && request->status != QFS_OK && request->status != QFS_IO)
+    forget_file(patches, file); /* its other chunks would fare no better */
+  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  GSList *woken = qfs_inode_wake_locked(inode);
+  qfs_inode_unref_locked(fs, inode);
+  g_mutex_unlock(&fs->lock);
+  qfs_handle_remove_orphan(fs, orphan);
+  qfs_calls_run(woken);
+  join_next(patches);
+  qfs_fs_request_end(fs, request);
+}
+
+/* J3. NULL: no file now. */
+static Patched *next_file_locked(QfsPatches *patches) {
+  const gint64 now_us = g_get_monotonic_time();
+  const gboolean ends = patches->until_us != 0;
+  GHashTableIter iter;
+  Patched *file;
+  if (patches->joining != NULL || qfs_fs_is_tight(patches->fs) ||
+      (ends && now_us > patches->until_us))
+    return NULL;
+  g_hash_table_iter_init(&iter, patches->files);
+  while (g_hash_table_iter_next(&iter, NULL, (gpointer *)&file))
+    if ((ends || now_us - file->patched_us >= QUIET_US) && file->inode->mutations == 0 &&
+        file->inode->blocked == 0)
+      return file;
+  return NULL;
+}
+
+/* For the first patched chunks in a row; NULL: the file needs none. */
+static QfsRequest *begin_join_locked(QfsPatches *patches, Patched *file) {
+  GTreeNode *first = g_tree_node_first(file->counts);
+  if (first == NULL || file->inode->key == NULL) {
+    forget_file(patches, file);
+    return NULL;
+  }
+  const gsize index = GPOINTER_TO_SIZE(g_tree_node_key(first));
+  guint n = 0;
+  while (n < JOIN_CHUNKS_MAX && forget_chunk(patches, file, index + n))
+    n++;
+  QfsRequest *request = qfs_inode_setattr_locked(file->inode, joined, patches);
+  request->flags = QFS_SETATTR_JOIN;
+  request->offset = (guint64)index * QFS_CHUNK_SIZE;
+  request->length = n * QFS_CHUNK_SIZE;
+  patches->joining = qfs_inode_ref_locked(file->inode);
+  patches->generation = patches->fs->generation;
+  file->inode->mutations++;
+  return request;
+}
+
+static void join_next(QfsPatches *patches) {
+  QfsFs *fs = patches->fs;
+  QfsRequest *request = NULL;
+  g_mutex_lock(&fs->lock);
+  for (Patched *file; (file = next_file_locked(patches)) != NULL;)
+    request = begin_join_locked(patches, file);
+  arm_locked(patches);
+  g_mutex_unlock(&fs->lock);
+  if (request != NULL)
+    qfs_fs_submit(fs, request);
+}
+
+static void due(gpointer data) {
+  QfsPatches *patches = data;
+  qfs_fs_may_write(patches->fs); /* looks at the disks: a file may stay open for ever */
+  g_mutex_lock(&patches->fs->lock);
+  patches->is_armed = FALSE;
+  g_mutex_unlock(&patches->fs->lock);
+  join_next(patches);
+}
+
+static void arm_locked(QfsPatches *patches) {
+  if (patches->is_armed || g_hash_table_size(patches->files) == 0 ||
+      g_atomic_int_get(&patches->fs->closing))
+    return;
+  patches->is_armed = TRUE;
+  qfs_timer_add(patches->fs->timer, g_get_monotonic_time() + LOOK_US, due, patches);
+}
+
+void qfs_patches_join_all(QfsPatches *patches) {
+  g_mutex_lock(&patches->fs->lock);
+  patches->until_us = g_get_monotonic_time() + G_USEC_PER_SEC;
+  g_mutex_unlock(&patches->fs->lock);
+  join_next(patches);
+}

@@ -1,0 +1,285 @@
+/* readers_and_truncation.c - see readers_and_truncation.h. */
+#include "fs/file/readers_and_truncation.h"
+
+#include <fcntl.h>
+
+/* M2: how much processor time shows that a thread does something else. */
+#define RAN_NS (10 * G_GUINT64_CONSTANT(1000000))
+
+/* --- what is half there --- */
+
+static gboolean is_half_there(const QfsHandle *handle) {
+  return handle->begun != 0 && !handle->closed && !handle->kept;
+}
+
+gboolean qfs_meeting_whole_locked(const QfsInode *inode, QfsRecord **out_record) {
+  const guint64 timestamp = inode->record != NULL ? inode->record->timestamp : 0;
+  gboolean whole = !inode->pending;
+  *out_record = inode->record;
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (is_half_there(handle) && handle->before != NULL) {
+      *out_record = handle->before;
+      return TRUE;
+    }
+    if (is_half_there(handle) || (handle->first_write && timestamp != handle->base))
+      whole = FALSE;
+  }
+  return whole;
+}
+
+gboolean qfs_meeting_replace_first_unlock(QfsCall *call) {
+  QfsRecord *whole;
+  qfs_meeting_whole_locked(call->inode, &whole);
+  if (qfs_call_pin_first_unlock(call, whole))
+    return TRUE;
+  call->handle->base = call->inode->record != NULL ? call->inode->record->timestamp : 0;
+  return FALSE;
+}
+
+static void give_up_due(gpointer data);
+
+static void give_up_later_locked(QfsFs *fs) {
+  const QfsHandle *first = g_queue_peek_head(&fs->befores);
+  if (fs->befores_armed || first == NULL)
+    return;
+  fs->befores_armed = TRUE;
+  qfs_timer_add(fs->timer, first->begun_us + QFS_BEFORE_US, give_up_due, fs);
+}
+
+GSList *qfs_meeting_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins) {
+  if (handle->before == NULL)
+    return pins;
+  g_queue_unlink(&fs->befores, &handle->before_link);
+  return g_slist_prepend(pins, g_steal_pointer(&handle->before));
+}
+
+GSList *qfs_meeting_keep_locked(QfsFs *fs, QfsHandle *handle, GSList *pins) {
+  handle->kept = TRUE;
+  return qfs_meeting_closed_locked(fs, handle, pins);
+}
+
+static void give_up_due(gpointer data) {
+  QfsFs *fs = data;
+  GSList *pins = NULL;
+  g_mutex_lock(&fs->lock);
+  const gint64 now_us = g_get_monotonic_time();
+  QfsHandle *first;
+  while ((first = g_queue_peek_head(&fs->befores)) != NULL &&
+         first->begun_us + QFS_BEFORE_US <= now_us)
+    pins = qfs_meeting_keep_locked(fs, first, pins);
+  fs->befores_armed = FALSE;
+  if (!g_atomic_int_get(&fs->closing))
+    give_up_later_locked(fs);
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+}
+
+/* What another `>` has replaced, if that is at work still; else what this one has. */
+void qfs_meeting_replaced_locked(QfsCall *call, const QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsHandle *handle = call->handle;
+  QfsRecord *whole;
+  if (!qfs_meeting_whole_locked(call->inode, &whole) || whole == call->inode->record)
+    whole = request->replaced;
+  handle->begun = call->inode->record != NULL ? call->inode->record->timestamp : 0;
+  handle->begun_us = g_get_monotonic_time();
+  if (whole == NULL || !qfs_record_exists(whole) || handle->before != NULL || handle->closed)
+    return;
+  if (!qfs_object_is_none(whole->object)) { /* its pin goes over */
+    if (call->pin == NULL || !qfs_object_equal(whole->object, call->pin->object))
+      return;
+    qfs_record_unref(g_steal_pointer(&call->pin));
+  }
+  handle->before = qfs_record_ref(whole);
+  g_queue_push_tail_link(&fs->befores, &handle->before_link);
+  give_up_later_locked(fs);
+}
+
+GSList *qfs_meeting_changed_locked(QfsFs *fs, QfsInode *inode, GSList *pins) {
+  for (GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (is_half_there(l->data))
+      pins = qfs_meeting_keep_locked(fs, l->data, pins);
+  return pins;
+}
+
+/* --- who waits for whom --- */
+
+gboolean qfs_inode_is_contended_locked(const QfsInode *inode) {
+  if (g_get_monotonic_time() < inode->contended_until_us)
+    return TRUE;
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->truncates || handle->owes)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+void qfs_meeting_active_locked(QfsHandle *handle) {
+  handle->active_us = g_get_monotonic_time();
+  handle->paused = handle->is_opening = FALSE;
+  handle->slept_us = 0;
+  handle->ran_ns = 0;
+}
+
+static gboolean is_writer(const QfsCall *call) {
+  return (call->fi.flags & O_ACCMODE) == O_WRONLY;
+}
+
+/* M1 */
+static gboolean opposes(const QfsHandle *handle, gboolean writer) {
+  if (handle->kept || handle->paused)
+    return FALSE;
+  if (writer)
+    return handle->kind == QFS_HANDLE_READER && handle->cached;
+  return handle->truncates || handle->owes;
+}
+
+/* Has it done anything with the file since the call waits, or is it about to? A `>` whose only write is over has not: its value may be whole. */
+static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
+  if (handle->begun != 0 && handle->writes == 1)
+    return FALSE;
+  return handle->active_us > call->queued_us || handle->refs > 1;
+}
+
+/* M3: may the reader go on beside this handle, which it has waited for? */
+static gboolean is_no_obstacle(const QfsHandle *handle, const QfsCall *call) {
+  /* it sees the newest version, and that is to be one */
+  if ((call->fi.flags & O_ACCMODE) != O_RDONLY)
+    return handle->begun != 0;
+  return handle->begun == 0 || has_moved(handle, call);
+}
+
+/* Nobody is to wait again for what this call has waited for: for ever, or until it writes. */
+static void pass_by_locked(QfsCall *call, gboolean writer) {
+  for (GList *l = call->inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (!opposes(handle, writer))
+      continue;
+    if (writer || (handle->begun != 0 && handle->before == NULL))
+      handle->kept = TRUE;
+    else if (handle->begun == 0 || !has_moved(handle, call))
+      handle->paused = TRUE;
+  }
+}
+
+gboolean qfs_meeting_waits_locked(QfsCall *call) {
+  QfsInode *inode = call->inode;
+  const gboolean writer = is_writer(call);
+  const gint64 now_us = g_get_monotonic_time();
+  QfsRecord *record;
+  const gboolean whole =
+      (call->fi.flags & O_ACCMODE) != O_RDONLY || qfs_meeting_whole_locked(inode, &record);
+  gboolean wait = FALSE, obstacle = FALSE;
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (writer && handle->kind == QFS_HANDLE_READER && !handle->cached)
+      inode->contended_until_us = now_us + QFS_CONTENDED_US; /* they go on meeting */
+    if (!opposes(handle, writer))
+      continue;
+    wait = TRUE;
+    obstacle = obstacle || !whole || !is_no_obstacle(handle, call);
+  }
+  if (wait)
+    inode->contended_until_us = now_us + QFS_CONTENDED_US;
+  if (call->waited && (!obstacle || now_us - call->queued_us >= QFS_OPEN_WAIT_MAX_US)) {
+    pass_by_locked(call, writer);
+    return FALSE;
+  }
+  if (call->waited)
+    call->waited = call->timed = FALSE; /* once more */
+  for (GList *l = inode->openers.head; l != NULL && l->data != call && !wait; l = l->next)
+    wait = is_writer(l->data) != writer;
+  if (!wait)
+    return FALSE;
+  if (!call->queued) {
+    call->queued = TRUE;
+    call->queued_us = now_us;
+    g_queue_push_tail_link(&inode->openers, &call->opener_link);
+  }
+  return TRUE;
+}
+
+GSList *qfs_meeting_leave_locked(QfsCall *call) {
+  if (!call->queued)
+    return NULL;
+  g_queue_unlink(&call->inode->openers, &call->opener_link);
+  call->queued = FALSE;
+  if (call->waited)
+    call->waited = call->timed = FALSE;
+  return qfs_inode_wake_locked(call->inode);
+}
+
+typedef struct {
+  const QfsHandle *handle; /* only compared: it may be gone */
+  pid_t thread;
+  char state;
+  guint64 ran_ns;
+  gint64 at_us;
+  gboolean asks; /* it waits for an answer of this mount */
+} Look;
+
+/* Did it sleep, and not because it waits for this mount? Of a request that was not read yet nothing
+ * is known. */
+static gboolean sleeps_elsewhere_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
+  if (look->thread == call->thread) /* it waits for this open */
+    return TRUE;
+  if (look->asks)
+    handle->slept_us = 0;
+  else if (handle->slept_us == 0)
+    handle->slept_us = look->at_us;
+  return handle->slept_us != 0 && qfs_session_has_read(call->fs->session, handle->slept_us);
+}
+
+/* M2 */
+static gboolean is_idle_locked(QfsHandle *handle, const Look *look, const QfsCall *call) {
+  const gboolean busy = look->state == 'R' || look->state == 'D';
+  const gint64 rest_us = is_writer(call) || call->inode->pending ? QFS_ACTIVE_US : QFS_OPEN_WAIT_US;
+  if (has_moved(handle, call) || g_get_monotonic_time() - handle->active_us < rest_us)
+    return FALSE;
+  if (busy && handle->ran_ns == 0)
+    handle->ran_ns = MAX(look->ran_ns, 1);
+  if (busy)
+    return look->ran_ns >= handle->ran_ns + RAN_NS;
+  return look->state != 'S' || sleeps_elsewhere_locked(handle, look, call);
+}
+
+static GSList *judge_locked(const Look *look, const QfsCall *call, GSList *pins) {
+  for (GList *l = call->inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle != look->handle || handle->thread != look->thread ||
+        !opposes(handle, is_writer(call)) || !is_idle_locked(handle, look, call))
+      continue;
+    const gboolean stopped = look->state == 'T' || look->state == 't';
+    if (is_writer(call) || (handle->begun != 0 && !stopped))
+      pins = qfs_meeting_keep_locked(call->fs, handle, pins);
+    else
+      handle->paused = TRUE;
+  }
+  return pins;
+}
+
+void qfs_meeting_look(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  GSList *pins = NULL;
+  g_autoptr(GArray) looks = g_array_new(FALSE, FALSE, sizeof(Look));
+  g_mutex_lock(&fs->lock);
+  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
+    const Look look = {.handle = l->data, .thread = ((const QfsHandle *)l->data)->thread};
+    if (opposes(look.handle, is_writer(call)))
+      g_array_append_val(looks, look);
+  }
+  g_mutex_unlock(&fs->lock);
+  for (guint i = 0; i < looks->len; i++) {
+    Look *look = &g_array_index(looks, Look, i);
+    look->state = qfs_thread_state(look->thread, &look->ran_ns);
+    look->at_us = g_get_monotonic_time();
+    look->asks = look->state == 'S' && qfs_calls_are_of(fs, look->thread);
+  }
+  g_mutex_lock(&fs->lock);
+  for (guint i = 0; i < looks->len; i++)
+    pins = judge_locked(&g_array_index(looks, Look, i), call, pins);
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+}

@@ -1,0 +1,101 @@
+/* engine_requests.c - requests to the engine, and what all operations share: the time, whether
+ * writes are possible, messages. */
+#include "fs/fuse/fs_private.h"
+#include "fs/inode/path.h"
+#include "fs/multihost/retry.h"
+#include "fs/util/failure.h"
+#include "fs/util/log.h"
+
+#include <time.h>
+
+#define QUORUM_CACHE_US 10000
+#define SPACIOUS_BYTES (1u << 30)
+#define WARNINGS_PER_SECOND 5
+
+gint64 qfs_fs_now_ns(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  return (gint64)now.tv_sec * G_GINT64_CONSTANT(1000000000) + now.tv_nsec;
+}
+
+gint64 qfs_fs_birth_ns_locked(QfsFs *fs) {
+  fs->last_birth_ns = MAX(fs->last_birth_ns + 1, qfs_fs_now_ns());
+  return fs->last_birth_ns;
+}
+
+void qfs_fs_submit(QfsFs *fs, QfsRequest *request) {
+  qfs_fs_submit_for(fs, NULL, request);
+}
+
+void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
+  if (request->now_ns == 0)
+    request->now_ns = qfs_fs_now_ns();
+  g_atomic_int_inc(&fs->in_flight);
+  if (fs->is_shared) {
+    qfs_following_submit(fs, inode, request);
+    return;
+  }
+  request->run_inline = qfs_session_runs_inline();
+  qfs_engine_submit(fs->engine, request);
+}
+
+void qfs_fs_request_end(QfsFs *fs, QfsRequest *request) {
+  qfs_request_free(request);
+  g_atomic_int_add(&fs->in_flight, -1);
+}
+
+gboolean qfs_fs_may_write(QfsFs *fs) {
+  gint64 now = g_get_monotonic_time();
+  g_mutex_lock(&fs->calls_lock);
+  gboolean fresh = now < fs->quorum_until_us;
+  g_mutex_unlock(&fs->calls_lock);
+  if (fresh)
+    return TRUE;
+  QfsEngineStatus *status = qfs_engine_status(fs->engine);
+  gboolean quorum = status->quorum;
+  guint full = 0;
+  gboolean is_spacious = TRUE;
+  for (guint i = 0; i < status->nodes; i++) {
+    const QfsNodeStatus *node = &status->node[i];
+    full += node->is_full || node->is_nearly_full;
+    if (node->state == QFS_NODE_STATE_UP && node->replica.disk_total != 0)
+      is_spacious = is_spacious && node->replica.disk_free >= SPACIOUS_BYTES;
+  }
+  g_atomic_int_set(&fs->is_spacious, is_spacious);
+  g_atomic_int_set(&fs->is_tight, status->shared != NULL
+                                      ? status->shared->is_full
+                                      : full > status->replicas - status->write_quorum);
+  qfs_engine_status_free(status);
+  if (quorum) {
+    g_mutex_lock(&fs->calls_lock);
+    fs->quorum_until_us = now + QUORUM_CACHE_US;
+    g_mutex_unlock(&fs->calls_lock);
+  }
+  return quorum;
+}
+
+void qfs_fs_log_failure(QfsFs *fs, const char *what, const char *key, QfsStatus status) {
+  switch (status) {
+  case QFS_NO_QUORUM:
+  case QFS_UNKNOWN:
+  case QFS_IO:
+  case QFS_NO_SPACE:
+  case QFS_TOO_BIG:
+    break;
+  default:
+    return;
+  }
+  gint64 second = g_get_monotonic_time() / G_USEC_PER_SEC;
+  g_mutex_lock(&fs->calls_lock);
+  if (second != fs->warned_second) {
+    fs->warned_second = second;
+    fs->warned = 0;
+  }
+  gboolean quiet = fs->warned++ >= WARNINGS_PER_SECOND;
+  g_mutex_unlock(&fs->calls_lock);
+  if (quiet)
+    return;
+  g_autofree char *path = qfs_paths_of_key(key != NULL ? key : "", fs);
+  g_autofree char *why = qfs_failure_describe(fs->engine, status);
+  qfs_log_key(path, "%s of '%s' failed: %s", what, path, why);
+}

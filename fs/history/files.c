@@ -1,0 +1,211 @@
+/* files.c - names, values and extended attributes in a moment. An open file is a PastFile with the
+ * whole record. */
+#include "fs/history/history_private.h"
+#include "storage/record/xattrs.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+static gboolean is_top(fuse_ino_t ino) {
+  return ino == PAST_AT || ino == PAST_SNAPSHOTS;
+}
+
+/* Takes `shown` over, which may be NULL. */
+static void get(QfsCall *call, guint64 moment, const char *key, QfsRecord *shown,
+                QfsCallDone done) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  request->moment = moment;
+  request->record = shown;
+  qfs_call_submit(call, request, done);
+}
+
+/* ---- names ---- */
+
+static void looked_up(QfsCall *call, QfsRequest *request) {
+  if (request->status == QFS_OK)
+    past_reply_entry(call, request->moment, request->record, TRUE);
+  else
+    past_reply_failure(call, request);
+}
+
+static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
+  gboolean is_too_long;
+  PastFile dir;
+  if (!qfs_name_is_valid(name, &is_too_long)) { /* "." and "..": by a file handle, as of NFS */
+    fuse_reply_err(req, is_too_long ? ENAMETOOLONG : ESTALE);
+  } else if (is_top(parent)) {
+    past_lookup_moment(req, parent, name);
+  } else if (past_file_of(req, parent, &dir)) {
+    g_autofree char *key = qfs_key_in(dir.record->number, name);
+    qfs_record_unref(dir.record);
+    get(past_call_new(req, NULL), dir.moment, key, NULL, looked_up);
+  }
+}
+
+static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
+  PastFile file;
+  if (!past_file_of(req, ino, &file))
+    return;
+  g_autofree char *target = qfs_record_link_target(file.record);
+  qfs_record_unref(file.record);
+  fuse_reply_readlink(req, target);
+}
+
+/* ---- values ---- */
+
+static PastFile *file_of(const struct fuse_file_info *fi) {
+  return (PastFile *)(gsize)fi->fh;
+}
+
+static void file_free(PastFile *file) {
+  qfs_record_unref(file->record);
+  g_free(file);
+}
+
+static void reply_open(QfsCall *call, guint64 moment, const QfsRecord *record) {
+  if (qfs_call_claim(call)) {
+    PastFile *file = g_new(PastFile, 1);
+    *file = (PastFile){moment, qfs_record_ref(record)};
+    call->fi.fh = (gsize)file;
+    call->fi.keep_cache = 1;
+    if (fuse_reply_open(call->req, &call->fi) != 0)
+      file_free(file);
+  }
+  qfs_call_end(call);
+}
+
+static void got_whole(QfsCall *call, QfsRequest *request) {
+  if (request->status == QFS_NOT_FOUND) /* it was there when its name was looked up */
+    request->status = QFS_IO;
+  if (request->status == QFS_OK)
+    reply_open(call, request->moment, request->record);
+  else
+    past_reply_failure(call, request);
+}
+
+static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  PastFile file;
+  if ((fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC) != 0) {
+    fuse_reply_err(req, EROFS);
+    return;
+  }
+  if (!past_file_of(req, ino, &file))
+    return;
+  QfsCall *call = past_call_new(req, NULL);
+  call->fi = *fi;
+  get(call, file.moment, file.record->key, file.record, got_whole);
+}
+
+static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  file_free(file_of(fi));
+  fuse_reply_err(req, 0);
+}
+
+static QfsRequest *request_on(QfsRequestType type, const PastFile *file, off_t offset) {
+  QfsRequest *request = qfs_request_new(type, NULL, NULL, NULL);
+  request->moment = file->moment;
+  request->record = qfs_record_ref(file->record);
+  request->offset = (guint64)offset;
+  return request;
+}
+
+static void was_read(QfsCall *call, QfsRequest *request) {
+  call->data = g_steal_pointer(&request->data);
+  if (request->status == QFS_OK)
+    qfs_call_reply_data(call);
+  else
+    past_reply_failure(call, request);
+}
+
+static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                    struct fuse_file_info *fi) {
+  QfsRequest *request = request_on(QFS_REQUEST_READ, file_of(fi), offset);
+  QfsCall *call = past_call_new(req, NULL);
+  request->length = call->size = size;
+  qfs_call_submit(call, request, was_read);
+}
+
+static void sought(QfsCall *call, QfsRequest *request) {
+  if (request->status != QFS_OK) {
+    past_reply_failure(call, request);
+  } else if (request->flags != QFS_SEEK_HOLE && request->offset == request->record->attr.size) {
+    qfs_call_reply_errno(call, ENXIO);
+  } else {
+    if (qfs_call_claim(call))
+      fuse_reply_lseek(call->req, (off_t)request->offset);
+    qfs_call_end(call);
+  }
+}
+
+static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
+                     struct fuse_file_info *fi) {
+  if (offset < 0 || (guint64)offset >= file_of(fi)->record->attr.size) {
+    fuse_reply_err(req, ENXIO);
+    return;
+  }
+  QfsRequest *request = request_on(QFS_REQUEST_SEEK, file_of(fi), offset);
+  request->flags = whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
+  qfs_call_submit(past_call_new(req, NULL), request, sought);
+}
+
+static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+                    struct fuse_pollhandle *ph) {
+  if (ph != NULL)
+    fuse_pollhandle_destroy(ph);
+  fuse_reply_poll(req, POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM);
+}
+
+/* ---- extended attributes ---- */
+
+/* NULL: the request is answered. */
+static GBytes *xattrs_of(fuse_req_t req, fuse_ino_t ino) {
+  PastFile file;
+  if (is_top(ino))
+    return qfs_bytes_none();
+  if (!past_file_of(req, ino, &file))
+    return NULL;
+  g_autoptr(QfsRecord) record = file.record;
+  return g_bytes_ref(record->xattrs);
+}
+
+static void reply_xattr(fuse_req_t req, const void *bytes, gsize len, gsize space) {
+  if (space == 0)
+    fuse_reply_xattr(req, len);
+  else if (len > space)
+    fuse_reply_err(req, ERANGE);
+  else
+    fuse_reply_buf(req, bytes, len);
+}
+
+static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size) {
+  g_autoptr(GBytes) xattrs = xattrs_of(req, ino);
+  gsize len;
+  const guint8 *value = xattrs != NULL ? qfs_xattrs_find(xattrs, name, &len) : NULL;
+  if (value != NULL)
+    reply_xattr(req, value, len, size);
+  else if (xattrs != NULL)
+    fuse_reply_err(req, ENODATA);
+}
+
+static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
+  g_autoptr(GBytes) xattrs = xattrs_of(req, ino);
+  if (xattrs == NULL)
+    return;
+  g_autoptr(GByteArray) names = qfs_xattrs_names(xattrs, fuse_req_ctx(req)->uid == 0);
+  reply_xattr(req, names->data, names->len, size);
+}
+
+void past_files_init(struct fuse_lowlevel_ops *ops) {
+  ops->lookup = op_lookup;
+  ops->readlink = op_readlink;
+  ops->open = op_open;
+  ops->release = op_release;
+  ops->read = op_read;
+  ops->lseek = op_lseek;
+  ops->poll = op_poll;
+  ops->getxattr = op_getxattr;
+  ops->listxattr = op_listxattr;
+}

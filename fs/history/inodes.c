@@ -1,0 +1,199 @@
+/* inodes.c - the nodes of the past that the kernel knows, and their attributes.
+ *
+ * Numbers are hashes of 63 bits, with the top bit set, so no living file has one.
+ *  - A node's number is made of its moment and its file's number: names of one file share it.
+ *  - st_ino of a directory is the same. Else `diff -r` would skip it as unchanged.
+ *  - st_ino of any other file is made of its number and its version's birth. So it stays from
+ *    moment to moment while the file is unchanged, and backup programs read the file once.
+ */
+#include "fs/history/history_private.h"
+#include "fs/util/errno_map.h"
+#include "fs/util/log.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define LASTING_S (24 * 3600.0)
+#define NS_PER_S G_GINT64_CONSTANT(1000000000)
+
+typedef struct {
+  fuse_ino_t ino; /* first: the table's key */
+  guint64 nlookup;
+  PastFile file;
+} Node;
+
+struct QfsPastNodes {
+  GMutex lock;
+  GHashTable *by_ino; /* set of Node */
+};
+
+static void node_free(gpointer data) {
+  qfs_record_unref(((Node *)data)->file.record);
+  g_free(data);
+}
+
+QfsPastNodes *qfs_past_nodes_new(void) {
+  QfsPastNodes *nodes = g_new(QfsPastNodes, 1);
+  g_mutex_init(&nodes->lock);
+  nodes->by_ino = g_hash_table_new_full(g_int64_hash, g_int64_equal, node_free, NULL);
+  return nodes;
+}
+
+void qfs_past_nodes_free(QfsPastNodes *nodes) {
+  g_hash_table_unref(nodes->by_ino);
+  g_mutex_clear(&nodes->lock);
+  g_free(nodes);
+}
+
+/* ---- attributes ---- */
+
+static guint64 number_of(guint64 position, guint64 number) {
+  const guint64 pair[] = {GUINT64_TO_BE(position), GUINT64_TO_BE(number)};
+  return qfs_digest(pair, sizeof pair) | QFS_PAST_INO;
+}
+
+static struct timespec time_of(gint64 ns) {
+  const gint64 rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+  return (struct timespec){.tv_sec = (time_t)((ns - rest) / NS_PER_S), .tv_nsec = (long)rest};
+}
+
+/* A moment keeps no time of last reading, and shows mtime in its place. */
+void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct stat *out) {
+  const QfsAttr *attr = &record->attr;
+  const gboolean is_directory = record->kind == QFS_KIND_DIRECTORY;
+  const mode_t type = is_directory                       ? S_IFDIR
+                      : record->kind == QFS_KIND_VALUE   ? S_IFREG
+                      : record->kind == QFS_KIND_SYMLINK ? S_IFLNK
+                                                         : attr->mode & S_IFMT;
+  *out = (struct stat){
+      .st_ino = number_of(is_directory ? moment : record->birth, record->number),
+      .st_mode = type | (attr->mode & 07777),
+      .st_nlink = MAX(attr->nlink, 1),
+      .st_uid = attr->uid,
+      .st_gid = attr->gid,
+      .st_rdev = record->kind == QFS_KIND_SPECIAL ? attr->rdev : 0,
+      .st_size = (off_t)attr->size,
+      .st_blksize = QFS_MAX_WRITE,
+      .st_blocks = type == S_IFREG ? (blkcnt_t)((qfs_record_stored(record) + 511) / 512) : 0,
+      .st_atim = time_of(attr->mtime_ns),
+      .st_mtim = time_of(attr->mtime_ns),
+      .st_ctim = time_of(attr->ctime_ns)};
+}
+
+/* For root and for who mounted the store: a file that is closed today may have been open then. */
+static void top_stat(const QfsFs *fs, fuse_ino_t ino, struct stat *out) {
+  const struct timespec mounted = time_of(fs->mounted_ns);
+  *out = (struct stat){.st_ino = ino,
+                       .st_mode = S_IFDIR | (ino == PAST_AT ? 0500 : 0700),
+                       .st_nlink = 1,
+                       .st_uid = geteuid(),
+                       .st_gid = getegid(),
+                       .st_blksize = QFS_MAX_WRITE,
+                       .st_atim = mounted,
+                       .st_mtim = mounted,
+                       .st_ctim = mounted};
+}
+
+gboolean qfs_past_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out) {
+  if (strcmp(name, QFS_AT_NAME) != 0 && strcmp(name, QFS_SNAPSHOTS_NAME) != 0)
+    return FALSE;
+  *out = (struct fuse_entry_param){.ino = strcmp(name, QFS_AT_NAME) == 0 ? PAST_AT : PAST_SNAPSHOTS,
+                                   .attr_timeout = LASTING_S,
+                                   .entry_timeout = LASTING_S};
+  top_stat(fs, out->ino, &out->attr);
+  return TRUE;
+}
+
+void past_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  const QfsFs *fs = fuse_req_userdata(req);
+  struct stat st;
+  PastFile file;
+  if (ino == PAST_AT || ino == PAST_SNAPSHOTS) {
+    top_stat(fs, ino, &st);
+  } else if (past_file_of(req, ino, &file)) {
+    past_stat(fs, file.moment, file.record, &st);
+    qfs_record_unref(file.record);
+  } else {
+    return;
+  }
+  fuse_reply_attr(req, &st, LASTING_S);
+}
+
+/* ---- the table ---- */
+
+/* The kernel may know a million nodes. Each open reads the tail again. */
+static QfsRecord *without_tail(const QfsRecord *record) {
+  if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) == 0)
+    return qfs_record_ref(record);
+  QfsRecord *head = qfs_record_copy(record);
+  qfs_set_bytes(&head->tail, qfs_bytes_none());
+  return head;
+}
+
+void past_enter(QfsFs *fs, guint64 moment, const QfsRecord *record, struct fuse_entry_param *out) {
+  *out = (struct fuse_entry_param){.ino = number_of(moment, record->number),
+                                   .attr_timeout = LASTING_S,
+                                   .entry_timeout = LASTING_S};
+  past_stat(fs, moment, record, &out->attr);
+  g_mutex_lock(&fs->past->lock);
+  Node *node = g_hash_table_lookup(fs->past->by_ino, &out->ino);
+  if (node == NULL) {
+    node = g_new(Node, 1);
+    *node = (Node){.ino = out->ino, .file = {moment, without_tail(record)}};
+    g_hash_table_add(fs->past->by_ino, node);
+  }
+  node->nlookup++;
+  g_mutex_unlock(&fs->past->lock);
+}
+
+void past_forget(QfsFs *fs, fuse_ino_t ino, guint64 n) {
+  g_mutex_lock(&fs->past->lock);
+  Node *node = g_hash_table_lookup(fs->past->by_ino, &ino);
+  if (node != NULL && (node->nlookup -= MIN(n, node->nlookup)) == 0)
+    g_hash_table_remove(fs->past->by_ino, node);
+  g_mutex_unlock(&fs->past->lock);
+}
+
+gboolean past_file_of(fuse_req_t req, fuse_ino_t ino, PastFile *out) {
+  QfsFs *fs = fuse_req_userdata(req);
+  g_mutex_lock(&fs->past->lock);
+  const Node *node = g_hash_table_lookup(fs->past->by_ino, &ino);
+  if (node != NULL)
+    *out = (PastFile){node->file.moment, qfs_record_ref(node->file.record)};
+  g_mutex_unlock(&fs->past->lock);
+  if (node == NULL)
+    fuse_reply_err(req, ESTALE);
+  return node != NULL;
+}
+
+/* ---- answers ---- */
+
+QfsCall *past_call_new(fuse_req_t req, QfsCallRun run) {
+  QfsCall *call = qfs_call_new(req, run);
+  call->operation = QFS_OPERATION_NONE;
+  return call;
+}
+
+void past_reply_entry(QfsCall *call, guint64 moment, const QfsRecord *record, gboolean is_lasting) {
+  if (qfs_call_claim(call)) {
+    struct fuse_entry_param entry;
+    past_enter(call->fs, moment, record, &entry);
+    entry.entry_timeout = is_lasting ? entry.entry_timeout : 0;
+    if (fuse_reply_entry(call->req, &entry) != 0)
+      past_forget(call->fs, entry.ino, 1);
+  }
+  qfs_call_end(call);
+}
+
+void past_reply_failure(QfsCall *call, const QfsRequest *request) {
+  if (request->status == QFS_UNSUPPORTED)
+    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_PAST);
+  else if (request->type == QFS_REQUEST_MOMENTS)
+    qfs_fs_log_failure(call->fs, request->flags == QFS_MOMENTS_LIST ? "listing" : "change",
+                       QFS_CONTROL_NAME "/" QFS_SNAPSHOTS_NAME, request->status);
+  else
+    qfs_fs_log_failure(call->fs, "read of the past",
+                       request->key != NULL ? request->key : request->record->key, request->status);
+  qfs_call_reply_errno(call, qfs_status_to_errno(request->status));
+}

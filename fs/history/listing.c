@@ -1,0 +1,244 @@
+/* listing.c - directories of the past.
+ *
+ * An entry's offset is its ordinal, after "." and "..". An open directory keeps one page of
+ * entries. Who goes back before that page is listed from the beginning again, which gives the same
+ * entries.
+ *
+ * A moment is held while its root is open, as an open file keeps its room.
+ */
+#include "fs/history/history_private.h"
+
+#include <errno.h>
+#include <string.h>
+
+#define PAGE_ENTRIES 1024
+#define DOTS 2
+
+/* Counted by g_atomic_rc_box: the kernel has it, and each call. */
+typedef struct {
+  fuse_ino_t ino;
+  PastFile dir; /* without a record: one of the two directories of moments */
+  GMutex lock;
+  GPtrArray *page; /* QfsRecord; NULL: none was read */
+  guint64 first;   /* ordinal of its first entry */
+  gboolean more;
+} Listing;
+
+static void listing_clear(gpointer data) {
+  Listing *listing = data;
+  qfs_record_unref(listing->dir.record);
+  g_clear_pointer(&listing->page, g_ptr_array_unref);
+  g_mutex_clear(&listing->lock);
+}
+
+static void listing_unref(gpointer data) {
+  g_atomic_rc_box_release_full(data, listing_clear);
+}
+
+static Listing *listing_of(const struct fuse_file_info *fi) {
+  return (Listing *)(gsize)fi->fh;
+}
+
+static gboolean is_root(const Listing *listing) {
+  return listing->dir.record != NULL && listing->dir.record->number == QFS_ROOT_NUMBER;
+}
+
+static QfsRequest *request_on_hold(const Listing *listing, QfsMomentAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, NULL, NULL, NULL);
+  request->flags = action;
+  request->moment = listing->dir.moment;
+  return request;
+}
+
+static void released(QfsRequest *request, gpointer fs) {
+  qfs_fs_request_end(fs, request);
+}
+
+static void close_listing(QfsFs *fs, Listing *listing) {
+  if (is_root(listing)) {
+    QfsRequest *request = request_on_hold(listing, QFS_MOMENTS_RELEASE);
+    request->done = released;
+    request->user_data = fs;
+    qfs_fs_submit(fs, request);
+  }
+  listing_unref(listing);
+}
+
+static void reply_open(QfsCall *call) {
+  if (!qfs_call_claim(call) || fuse_reply_open(call->req, &call->fi) != 0)
+    close_listing(call->fs, listing_of(&call->fi));
+  qfs_call_end(call);
+}
+
+static void held(QfsCall *call, QfsRequest *request) {
+  if (request->status == QFS_OK) {
+    reply_open(call);
+    return;
+  }
+  listing_unref(listing_of(&call->fi));
+  past_reply_failure(call, request);
+}
+
+static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  PastFile dir = {0};
+  if (ino != PAST_AT && ino != PAST_SNAPSHOTS && !past_file_of(req, ino, &dir))
+    return;
+  Listing *listing = g_atomic_rc_box_new(Listing);
+  *listing = (Listing){.ino = ino, .dir = dir};
+  g_mutex_init(&listing->lock);
+  QfsCall *call = past_call_new(req, NULL);
+  call->fi = *fi;
+  call->fi.fh = (gsize)listing;
+  if (is_root(listing))
+    qfs_call_submit(call, request_on_hold(listing, QFS_MOMENTS_HOLD), held);
+  else
+    reply_open(call);
+}
+
+static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  close_listing(fuse_req_userdata(req), listing_of(fi));
+  fuse_reply_err(req, 0);
+}
+
+/* ---- the answer ---- */
+
+typedef struct {
+  QfsCall *call;
+  gboolean plus;
+  char *bytes;
+  gsize used;
+  GArray *entered; /* fuse_ino_t of the nodes that the answer makes known */
+} Answer;
+
+/* `record` NULL: a dot. FALSE: it does not fit. */
+static gboolean add_entry(Answer *answer, const Listing *listing, const char *name,
+                          const QfsRecord *record, guint64 ordinal) {
+  QfsCall *call = answer->call;
+  struct fuse_entry_param entry = {.attr = {.st_ino = listing->ino, .st_mode = S_IFDIR}};
+  const gsize size = answer->plus ? fuse_add_direntry_plus(call->req, NULL, 0, name, &entry, 0)
+                                  : fuse_add_direntry(call->req, NULL, 0, name, &entry.attr, 0);
+  if (answer->used + size > call->size)
+    return FALSE;
+  if (record != NULL && answer->plus && listing->dir.record != NULL &&
+      !qfs_record_is_link(record)) {
+    past_enter(call->fs, listing->dir.moment, record, &entry);
+    g_array_append_val(answer->entered, entry.ino);
+  } else if (record != NULL) { /* the bare root of a moment has its position as its birth */
+    past_stat(call->fs, listing->dir.record != NULL ? listing->dir.moment : record->birth, record,
+              &entry.attr);
+  }
+  char *to = answer->bytes + answer->used;
+  answer->used +=
+      answer->plus ? fuse_add_direntry_plus(call->req, to, size, name, &entry, (off_t)ordinal + 1)
+                   : fuse_add_direntry(call->req, to, size, name, &entry.attr, (off_t)ordinal + 1);
+  return TRUE;
+}
+
+/* `page` begins at or before the call's offset. */
+static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
+  const Listing *listing = call->extra;
+  if (qfs_call_claim(call)) {
+    g_autofree char *bytes = g_malloc(call->size);
+    g_autoptr(GArray) entered = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
+    Answer answer = {.call = call, .plus = call->flags, .bytes = bytes, .entered = entered};
+    for (guint64 at = call->offset; at < first + page->len; at++) {
+      const QfsRecord *record = at >= DOTS ? page->pdata[at - first] : NULL;
+      const char *name = record != NULL ? qfs_key_name(record->key) : at == 0 ? "." : "..";
+      if (!add_entry(&answer, listing, name, record, at))
+        break;
+    }
+    const gboolean has_arrived = fuse_reply_buf(call->req, bytes, answer.used) == 0;
+    for (guint i = 0; !has_arrived && i < entered->len; i++)
+      past_forget(call->fs, g_array_index(entered, fuse_ino_t, i), 1);
+  }
+  qfs_call_end(call);
+}
+
+/* ---- pages ---- */
+
+static void run_readdir(QfsCall *call);
+
+static GPtrArray *page_of_moments(const QfsCall *call, fuse_ino_t dir, const GArray *moments) {
+  GPtrArray *page = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  for (guint i = 0; i < moments->len; i++) {
+    const QfsMoment *moment = &g_array_index(moments, QfsMoment, i);
+    g_autofree char *name = past_moment_name(dir, moment);
+    if (name == NULL)
+      continue;
+    QfsRecord *root = past_bare_root(call->fs, name);
+    root->birth = moment->position;
+    g_ptr_array_add(page, root);
+  }
+  return page;
+}
+
+static void got_page(QfsCall *call, QfsRequest *request) {
+  Listing *listing = call->extra;
+  if (request->status != QFS_OK) {
+    past_reply_failure(call, request);
+    return;
+  }
+  g_mutex_lock(&listing->lock);
+  g_clear_pointer(&listing->page, g_ptr_array_unref);
+  listing->page = request->moments != NULL ? page_of_moments(call, listing->ino, request->moments)
+                                           : g_ptr_array_ref(request->entries);
+  listing->first = call->page_first;
+  listing->more = request->more;
+  g_mutex_unlock(&listing->lock);
+  call->got = TRUE;
+  run_readdir(call);
+}
+
+static void run_readdir(QfsCall *call) {
+  Listing *listing = call->extra;
+  g_mutex_lock(&listing->lock);
+  g_autoptr(GPtrArray) page = listing->page != NULL ? g_ptr_array_ref(listing->page) : NULL;
+  const guint64 first = listing->first, wanted = MAX(call->offset, DOTS);
+  const gboolean more = listing->more;
+  g_mutex_unlock(&listing->lock);
+  const gboolean begins = page == NULL || wanted < first || (call->offset == 0 && !call->got);
+  if (!begins && (wanted < first + page->len || !more)) {
+    reply_entries(call, page, first);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_MOMENTS, NULL, NULL, NULL);
+  if (listing->dir.record != NULL) {
+    request->type = QFS_REQUEST_LIST;
+    request->key = qfs_dir_text(listing->dir.record->number);
+    request->after =
+        begins ? NULL
+               : g_strdup(qfs_key_name(((const QfsRecord *)page->pdata[page->len - 1])->key));
+    request->limit = PAGE_ENTRIES;
+    request->moment = listing->dir.moment;
+  }
+  call->page_first = begins ? DOTS : first + page->len;
+  qfs_call_submit(call, request, got_page);
+}
+
+static void list(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi,
+                 gboolean plus) {
+  QfsCall *call = past_call_new(req, NULL);
+  call->extra = g_atomic_rc_box_acquire(listing_of(fi));
+  call->extra_free = listing_unref;
+  call->size = size;
+  call->offset = (guint64)offset;
+  call->flags = (guint)plus;
+  run_readdir(call);
+}
+
+static void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                       struct fuse_file_info *fi) {
+  list(req, size, offset, fi, FALSE);
+}
+
+static void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                           struct fuse_file_info *fi) {
+  list(req, size, offset, fi, TRUE);
+}
+
+void past_listing_init(struct fuse_lowlevel_ops *ops) {
+  ops->opendir = op_opendir;
+  ops->releasedir = op_releasedir;
+  ops->readdir = op_readdir;
+  ops->readdirplus = op_readdirplus;
+}

@@ -1,0 +1,7 @@
+fs_sources += files(
+  'files.c',
+  'inodes.c',
+  'listing.c',
+  'routing.c',
+  'snapshots.c',
+)

@@ -1,0 +1,101 @@
+/* routing.c - a request goes to the operations of the past if its node is one of the past. */
+#include "fs/history/history_private.h"
+
+#include <errno.h>
+
+static struct fuse_lowlevel_ops past_ops;
+
+static const struct fuse_lowlevel_ops *living_ops(fuse_req_t req) {
+  return &((const QfsFs *)fuse_req_userdata(req))->living_ops;
+}
+
+/* Where the past has no such operation, the request ends with `error`. */
+#define ROUTE(operation, inos, error, parameters, ...)                                             \
+  static void route_##operation parameters {                                                       \
+    if (!qfs_is_past_ino(inos))                                                                    \
+      living_ops(req)->operation(req, __VA_ARGS__);                                                \
+    else if (past_ops.operation != NULL)                                                           \
+      past_ops.operation(req, __VA_ARGS__);                                                        \
+    else                                                                                           \
+      fuse_reply_err(req, error);                                                                  \
+  }
+
+typedef struct fuse_file_info *Info;
+typedef fuse_ino_t Ino;
+typedef fuse_req_t Req;
+typedef const char *Text;
+
+/* clang-format off */
+ROUTE(lookup, dir, 0, (Req req, Ino dir, Text name), dir, name)
+ROUTE(getattr, ino, 0, (Req req, Ino ino, Info fi), ino, fi)
+ROUTE(readlink, ino, 0, (Req req, Ino ino), ino)
+ROUTE(open, ino, 0, (Req req, Ino ino, Info fi), ino, fi)
+ROUTE(read, ino, 0, (Req req, Ino ino, size_t size, off_t at, Info fi), ino, size, at, fi)
+ROUTE(lseek, ino, 0, (Req req, Ino ino, off_t at, int whence, Info fi), ino, at, whence, fi)
+ROUTE(release, ino, 0, (Req req, Ino ino, Info fi), ino, fi)
+ROUTE(poll, ino, 0, (Req req, Ino ino, Info fi, struct fuse_pollhandle *ph), ino, fi, ph)
+ROUTE(opendir, ino, 0, (Req req, Ino ino, Info fi), ino, fi)
+ROUTE(readdir, ino, 0, (Req req, Ino ino, size_t size, off_t at, Info fi), ino, size, at, fi)
+ROUTE(readdirplus, ino, 0, (Req req, Ino ino, size_t size, off_t at, Info fi), ino, size, at, fi)
+ROUTE(releasedir, ino, 0, (Req req, Ino ino, Info fi), ino, fi)
+ROUTE(getxattr, ino, 0, (Req req, Ino ino, Text name, size_t size), ino, name, size)
+ROUTE(listxattr, ino, 0, (Req req, Ino ino, size_t size), ino, size)
+ROUTE(mkdir, dir, 0, (Req req, Ino dir, Text name, mode_t mode), dir, name, mode)
+ROUTE(rmdir, dir, 0, (Req req, Ino dir, Text name), dir, name)
+ROUTE(fsync, ino, 0, (Req req, Ino ino, int data, Info fi), ino, data, fi)
+ROUTE(fsyncdir, ino, 0, (Req req, Ino ino, int data, Info fi), ino, data, fi)
+ROUTE(ioctl, ino, ENOTTY,
+      (Req req, Ino ino, unsigned command, void *argument, Info fi, unsigned flags, const void *in,
+       size_t in_size, size_t out_size),
+      ino, command, argument, fi, flags, in, in_size, out_size)
+ROUTE(setattr, ino, EROFS, (Req req, Ino ino, struct stat *st, int mask, Info fi),
+      ino, st, mask, fi)
+ROUTE(setxattr, ino, EROFS, (Req req, Ino ino, Text name, Text value, size_t size, int flags),
+      ino, name, value, size, flags)
+ROUTE(removexattr, ino, EROFS, (Req req, Ino ino, Text name), ino, name)
+ROUTE(create, dir, EROFS, (Req req, Ino dir, Text name, mode_t mode, Info fi), dir, name, mode, fi)
+ROUTE(mknod, dir, EROFS, (Req req, Ino dir, Text name, mode_t mode, dev_t device),
+      dir, name, mode, device)
+ROUTE(symlink, dir, EROFS, (Req req, Text target, Ino dir, Text name), target, dir, name)
+ROUTE(unlink, dir, EROFS, (Req req, Ino dir, Text name), dir, name)
+ROUTE(rename, dir | to, EROFS, (Req req, Ino dir, Text name, Ino to, Text to_name, unsigned flags),
+      dir, name, to, to_name, flags)
+/* As between two filesystems, so that programs copy instead. */
+ROUTE(link, ino | dir, qfs_is_past_ino(dir) ? EROFS : EXDEV, (Req req, Ino ino, Ino dir, Text name),
+      ino, dir, name)
+/* clang-format on */
+
+static void route_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets) {
+  size_t n_living = 0;
+  for (size_t i = 0; i < count; i++)
+    if (qfs_is_past_ino(forgets[i].ino))
+      past_forget(fuse_req_userdata(req), forgets[i].ino, forgets[i].nlookup);
+    else
+      forgets[n_living++] = forgets[i];
+  living_ops(req)->forget_multi(req, n_living, forgets);
+}
+
+static void route_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {
+  struct fuse_forget_data forget = {.ino = ino, .nlookup = nlookup};
+  route_forget_multi(req, 1, &forget);
+}
+
+/* WRITE and FALLOCATE need no route: no file of the past is open for writing. */
+void qfs_past_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
+  static gsize once;
+  if (g_once_init_enter(&once)) {
+    past_ops = (struct fuse_lowlevel_ops){
+        .getattr = past_op_getattr, .mkdir = past_op_mkdir, .rmdir = past_op_rmdir};
+    past_files_init(&past_ops);
+    past_listing_init(&past_ops);
+    g_once_init_leave(&once, 1);
+  }
+  fs->living_ops = *ops;
+#define USE(operation) (ops->operation = route_##operation)
+  USE(lookup), USE(getattr), USE(readlink), USE(forget), USE(forget_multi);
+  USE(open), USE(read), USE(lseek), USE(release), USE(poll), USE(fsync), USE(ioctl);
+  USE(opendir), USE(readdir), USE(readdirplus), USE(releasedir), USE(fsyncdir);
+  USE(getxattr), USE(listxattr), USE(setxattr), USE(removexattr), USE(setattr);
+  USE(mkdir), USE(rmdir), USE(create), USE(mknod), USE(symlink), USE(unlink), USE(rename),
+      USE(link);
+}

@@ -1,0 +1,69 @@
+/* access.c - see access.h. */
+#include "fs/inode/access.h"
+#include "fs/util/acl.h"
+#include "storage/record/xattrs.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+static gboolean is_in_group(gid_t gid, gconstpointer user_data) {
+  const QfsCaller *caller = user_data;
+  gboolean is_in = caller->gid == gid;
+  for (guint i = 0; i < caller->n_groups; i++)
+    is_in = is_in || caller->groups[i] == gid;
+  return is_in;
+}
+
+/* The order of the kernel: the owner has the owner's bits, and an access list counts where the
+ * group's are not all clear. */
+gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want) {
+  const QfsAttr *attr = &record->attr;
+  const guint wanted = (guint)want & 7u;
+  if (caller->uid == 0)
+    return (want & X_OK) == 0 || record->kind == QFS_KIND_DIRECTORY || (attr->mode & 0111) != 0;
+  if (caller->uid == attr->uid)
+    return ((attr->mode >> 6) & wanted) == wanted;
+  gsize len = 0;
+  const void *list =
+      (attr->mode & 070) != 0 ? qfs_xattrs_find(record->xattrs, QFS_ACL_ACCESS, &len) : NULL;
+  if (list != NULL && qfs_acl_is_valid(list, len))
+    return qfs_acl_allows(list, len, caller->uid, attr->gid, wanted, is_in_group, caller);
+  return ((is_in_group(attr->gid, caller) ? attr->mode >> 3 : attr->mode) & wanted) == wanted;
+}
+
+static QfsStatus search(const GPtrArray *above, const QfsCaller *caller) {
+  for (guint i = 0; i < above->len; i++)
+    if (!qfs_permits(above->pdata[i], caller, X_OK))
+      return QFS_DENIED;
+  return QFS_OK;
+}
+
+/* Both at once, as the kernel asks: where a list lets one group write and another one search, who
+ * is in both may do neither for the other. */
+static gboolean may_change(const GPtrArray *above, const QfsCaller *caller) {
+  return qfs_permits(above->pdata[0], caller, W_OK | X_OK);
+}
+
+QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const QfsCaller *caller) {
+  const QfsStatus status = search(above, caller);
+  if (status != QFS_OK || caller->uid == 0)
+    return status;
+  if (file == NULL)
+    return may_change(above, caller) ? QFS_OK : QFS_DENIED;
+  /* write(2) takes capabilities from a program that it changes. */
+  gsize len;
+  if (qfs_xattrs_find(file->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL)
+    return QFS_DENIED;
+  return qfs_permits(file, caller, W_OK) ? QFS_OK : QFS_DENIED;
+}
+
+QfsStatus qfs_permits_delete(const GPtrArray *above, const QfsRecord *file,
+                             const QfsCaller *caller) {
+  const QfsStatus status = search(above, caller);
+  if (status != QFS_OK || caller->uid == 0)
+    return status;
+  const QfsAttr *dir = &((const QfsRecord *)above->pdata[0])->attr;
+  const gboolean sticks = file != NULL && (dir->mode & S_ISVTX) != 0 && caller->uid != dir->uid &&
+                          caller->uid != file->attr.uid;
+  return may_change(above, caller) && !sticks ? QFS_OK : QFS_DENIED;
+}

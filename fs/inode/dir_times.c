@@ -1,0 +1,66 @@
+/* dir_times.c - times of directories: shown at once from memory, and stored within a second, so
+ * that making a file costs one put. */
+#include "fs/fuse/request.h"
+#include "fs/inode/inode.h"
+
+typedef struct {
+  QfsFs *fs;
+  QfsInode *dir;
+  gint64 times_ns;
+  guint64 generation;
+} DirTimes;
+
+static void dir_times_stored(QfsRequest *request, gpointer user_data) {
+  DirTimes *times = user_data;
+  QfsFs *fs = times->fs;
+  QfsInode *dir = times->dir;
+  g_mutex_lock(&fs->lock);
+  qfs_inode_mutated_locked(fs, dir, request, times->generation);
+  dir->times_storing = FALSE;
+  if (request->status == QFS_OK && dir->times_ns <= times->times_ns)
+    dir->times_ns = 0;
+  if (request->status == QFS_NO_QUORUM && dir->named && !g_atomic_int_get(&fs->closing))
+    qfs_inode_touch_dir_locked(fs, dir, times->times_ns); /* again in a second */
+  GSList *woken = qfs_inode_wake_locked(dir);
+  qfs_inode_unref_locked(fs, dir);
+  g_mutex_unlock(&fs->lock);
+  qfs_calls_run(woken);
+  g_slice_free(DirTimes, times);
+  qfs_fs_request_end(fs, request);
+}
+
+/* Another host may have stored later times meanwhile. A time in the future that this host knows is
+ * not such a time: its own change came after it (fs/multihost/invalidate.c). */
+static gboolean may_be_overtaken(const QfsFs *fs, const QfsInode *dir) {
+  return fs->is_shared && (dir->record == NULL || dir->record->attr.mtime_ns <= dir->times_ns);
+}
+
+/* A directory stays in the queue until its turn, so that a second caller finds it there. */
+void qfs_fs_store_dir_times(QfsFs *fs) {
+  g_mutex_lock(&fs->lock);
+  fs->flush_armed = FALSE;
+  for (guint n = fs->dirty_dirs.length; n > 0 && fs->dirty_dirs.length > 0; n--) {
+    QfsInode *dir = g_queue_pop_head(&fs->dirty_dirs);
+    dir->times_dirty = FALSE;
+    /* an explicit time must not be overtaken */
+    gboolean later = dir->mutations > 0 || dir->blocked > 0;
+    if (later && !g_atomic_int_get(&fs->closing))
+      qfs_inode_times_dirty_locked(fs, dir);
+    if (!dir->named || dir->times_ns == 0 || dir->times_dirty) {
+      qfs_inode_unref_locked(fs, dir);
+      continue;
+    }
+    dir->times_storing = TRUE;
+    DirTimes *times = g_slice_new(DirTimes);
+    *times = (DirTimes){fs, dir, dir->times_ns, fs->generation};
+    QfsRequest *request = qfs_inode_setattr_locked(dir, dir_times_stored, times);
+    request->mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
+    request->flags = QFS_SETATTR_IMPLIED | (may_be_overtaken(fs, dir) ? QFS_SETATTR_LATER_WINS : 0);
+    request->attr.mtime_ns = request->attr.ctime_ns = dir->times_ns;
+    dir->mutations++;
+    g_mutex_unlock(&fs->lock);
+    qfs_fs_submit_for(fs, dir, request);
+    g_mutex_lock(&fs->lock);
+  }
+  g_mutex_unlock(&fs->lock);
+}

@@ -1,0 +1,51 @@
+/* link_count.c - see link_count.h. */
+#include "fs/inode/link_count.h"
+
+#include "fs/inode/links.h"
+
+#define FIRST_LOOK_US 50 /* then after twice the time */
+
+struct QfsNameCount {
+  QfsFs *fs;
+  QfsInode *inode;
+  pid_t thread;
+  gint64 began_us; /* when the call was answered */
+  guint64 ran_ns;  /* qfs_thread_went_on */
+};
+
+QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode) {
+  if (inode == NULL || qfs_inode_is_dir(inode) || qfs_inode_nlink_locked(inode) == 0)
+    return NULL;
+  QfsNameCount *count = g_slice_new(QfsNameCount);
+  *count = (QfsNameCount){call->fs, qfs_inode_ref_locked(inode), call->thread, 0, 0};
+  inode->dropping++;
+  inode->unnamed_by = call->thread;
+  return count;
+}
+
+/* From the timer: the thread may have run. */
+static void look(gpointer data) {
+  QfsNameCount *count = data;
+  QfsFs *fs = count->fs;
+  QfsInode *inode = count->inode;
+  const gint64 now_us = g_get_monotonic_time();
+  if (!g_atomic_int_get(&fs->closing) && now_us < count->began_us + QFS_GOES_ON_MAX_US &&
+      !qfs_thread_went_on(fs, count->thread, &count->ran_ns)) {
+    qfs_timer_add(fs->timer, now_us + (now_us - count->began_us), look, count);
+    return;
+  }
+  g_mutex_lock(&fs->lock);
+  inode->unnamed_by = 0;
+  GSList *woken = --inode->dropping == 0 ? qfs_inode_wake_locked(inode) : NULL;
+  qfs_inode_unref_locked(fs, inode);
+  g_mutex_unlock(&fs->lock);
+  qfs_calls_run(woken);
+  g_slice_free(QfsNameCount, count);
+}
+
+void qfs_name_count_end(QfsNameCount *count) {
+  if (count == NULL)
+    return;
+  count->began_us = g_get_monotonic_time();
+  qfs_timer_add(count->fs->timer, count->began_us + FIRST_LOOK_US, look, count);
+}

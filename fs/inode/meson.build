@@ -1,0 +1,11 @@
+fs_sources += files(
+  'access.c',
+  'atime.c',
+  'dir_times.c',
+  'eviction.c',
+  'inode.c',
+  'link_count.c',
+  'links.c',
+  'path.c',
+  'unlinked.c',
+)

@@ -1,0 +1,136 @@
+/* path.c - see path.h. */
+#include "fs/inode/path.h"
+#include "fs/fuse/notify.h"
+
+#include <string.h>
+
+QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number) {
+  return g_hash_table_lookup(fs->by_number, (gpointer)(gsize)number);
+}
+
+QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key) {
+  return qfs_paths_directory_locked(fs, qfs_key_dir(key));
+}
+
+QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentle) {
+  QfsInode *dir = qfs_paths_parent_locked(fs, key);
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(key, &dir_len, &name);
+  if (dir != NULL)
+    qfs_notify_entry(fs->notify, dir->ino, name, gentle);
+  return dir;
+}
+
+void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean gentle) {
+  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
+  if (dir == NULL)
+    return;
+  dir->changes++;
+  qfs_notify_attr(fs->notify, dir->ino);
+}
+
+static const char *key_of_directory_locked(guint64 number, gconstpointer fs) {
+  const QfsInode *dir = qfs_paths_directory_locked(fs, number);
+  return dir != NULL ? dir->key : NULL;
+}
+
+char *qfs_paths_of_key(const char *key, gpointer data) {
+  QfsFs *fs = data;
+  g_mutex_lock(&fs->lock);
+  char *path = qfs_key_spell(key, key_of_directory_locked, fs);
+  g_mutex_unlock(&fs->lock);
+  return path;
+}
+
+QfsRecord *qfs_paths_record(guint64 number, gpointer data) {
+  QfsFs *fs = data;
+  g_mutex_lock(&fs->lock);
+  const QfsInode *dir = qfs_paths_directory_locked(fs, number);
+  QfsRecord *record = dir != NULL && dir->record != NULL ? qfs_record_ref(dir->record) : NULL;
+  g_mutex_unlock(&fs->lock);
+  return record;
+}
+
+/* --- from paths to keys --- */
+
+typedef struct {
+  QfsEngine *engine;
+  char *path;
+  const char *rest; /* of `path`: what is not looked at yet */
+  const QfsCaller *reserver;
+  gboolean in_reserved; /* the walk is in a directory that is only reserved */
+  gint64 since_us;
+  QfsPathsFound found;
+  gpointer user_data;
+} Walk;
+
+static void enter(Walk *walk, guint64 number, const QfsRecord *dir);
+
+static void end(Walk *walk, QfsStatus status, const char *key, const QfsRecord *dir) {
+  walk->found(status, key, dir, walk->user_data);
+  g_free(walk->path);
+  g_free(walk);
+}
+
+static QfsStatus may_reserve(const GPtrArray *above, const QfsRecord *file,
+                             const QfsRequest *request) {
+  const Walk *walk = request->user_data;
+  return qfs_permits_delete(above, file, walk->reserver);
+}
+
+static void looked_up(QfsRequest *request, gpointer user_data) {
+  Walk *walk = user_data;
+  const gboolean is_root =
+      *request->key == '\0' && (request->status == QFS_OK || request->status == QFS_NOT_FOUND);
+  const gboolean is_absent = request->status == QFS_NOT_FOUND && request->type == QFS_REQUEST_GET;
+  const gboolean is_place =
+      request->status == QFS_OK && request->record != NULL && request->record->number != 0 &&
+      (request->record->kind == QFS_KIND_DIRECTORY || request->record->kind == QFS_KIND_TOMBSTONE);
+  if (is_root) { /* it is there before it has a record */
+    enter(walk, QFS_ROOT_NUMBER, request->status == QFS_OK ? request->record : NULL);
+  } else if (is_absent && walk->reserver != NULL) {
+    QfsRequest *place = qfs_request_new(QFS_REQUEST_REMOVE, request->key, looked_up, walk);
+    place->flags = QFS_REMOVE_PLACE | (walk->in_reserved ? QFS_REMOVE_IN_RESERVED : 0);
+    place->may = walk->reserver->uid != 0 ? may_reserve : NULL;
+    qfs_engine_submit(walk->engine, place);
+  } else if (is_place) {
+    enter(walk, request->record->number, request->record);
+  } else {
+    end(walk, request->status == QFS_OK ? QFS_NOT_DIRECTORY : request->status, NULL, NULL);
+  }
+  qfs_request_free(request);
+}
+
+static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
+  const char *slash = strchr(walk->rest, '/');
+  g_autofree char *name =
+      slash != NULL ? g_strndup(walk->rest, (gsize)(slash - walk->rest)) : g_strdup(walk->rest);
+  g_autofree char *key = qfs_key_in(number, name);
+  if (slash == NULL) {
+    end(walk, QFS_OK, key, dir);
+    return;
+  }
+  walk->rest = slash + 1;
+  walk->in_reserved = qfs_paths_is_reserved(dir);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, looked_up, walk);
+  request->since_us = walk->since_us;
+  qfs_engine_submit(walk->engine, request);
+}
+
+gboolean qfs_paths_is_reserved(const QfsRecord *dir) {
+  return dir != NULL && dir->kind == QFS_KIND_TOMBSTONE;
+}
+
+void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
+                    QfsPathsFound found, gpointer user_data) {
+  Walk *walk = g_new(Walk, 1);
+  *walk = (Walk){.engine = engine,
+                 .path = g_strdup(path),
+                 .reserver = reserver,
+                 .since_us = qfs_boottime_us(),
+                 .found = found,
+                 .user_data = user_data};
+  walk->rest = walk->path;
+  qfs_engine_submit(engine, qfs_request_new(QFS_REQUEST_GET, "", looked_up, walk));
+}

@@ -1,0 +1,171 @@
+/* unlinked.c - see unlinked.h. */
+#include "fs/inode/unlinked.h"
+#include "fs/file/readers_and_truncation.h"
+#include "fs/inode/access.h"
+#include "fs/inode/links.h"
+#include "fs/inode/path.h"
+
+#define ATTEMPTS_MAX 8
+
+static void last_found(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
+  if (inode != NULL && request->status == QFS_OK)
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
+  g_mutex_unlock(&fs->lock);
+  qfs_call_run(call);
+}
+
+gboolean qfs_former_get_first_unlock(QfsCall *call, QfsInode *inode) {
+  if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL ||
+      inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= ATTEMPTS_MAX)
+    return FALSE;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+  g_mutex_unlock(&call->fs->lock);
+  qfs_call_submit(call, request, last_found);
+  return TRUE;
+}
+
+void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
+  g_assert(inode->blocked > 0);
+  if (inode->kept != NULL || inode->record == NULL || qfs_object_is_none(inode->record->object))
+    return;
+  QfsRecord *kept = qfs_record_ref(inode->record);
+  g_mutex_unlock(&fs->lock);
+  qfs_engine_pin(fs->engine, kept->object);
+  g_mutex_lock(&fs->lock);
+  if (inode->kept == NULL) { /* only now: a FORGET would have dropped the pin before it was made */
+    inode->kept = kept;
+    return;
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, g_slist_prepend(NULL, kept));
+  g_mutex_lock(&fs->lock);
+}
+
+GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last) {
+  if (inode->key != NULL || inode->nlookup == 0) /* then no FORGET will come */
+    return qfs_former_end_locked(inode);
+  if (last == NULL)
+    return NULL;
+  gboolean pinned = inode->kept != NULL && qfs_object_equal(inode->kept->object, last->object);
+  g_autoptr(QfsRecord) outdated = inode->record;
+  inode->record = qfs_record_ref(last);
+  inode->known = pinned || qfs_object_is_none(last->object) ? QFS_KNOWN_ALL : QFS_KNOWN_NOTHING;
+  return NULL;
+}
+
+GSList *qfs_former_end_locked(QfsInode *inode) {
+  return inode->kept != NULL ? g_slist_prepend(NULL, g_steal_pointer(&inode->kept)) : NULL;
+}
+
+GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
+  GHashTableIter iter;
+  gpointer name;
+  /* What was pinned before may be a version that another host has replaced since. */
+  GSList *pins = fs->is_shared ? qfs_former_end_locked(inode) : NULL;
+  if (fs->is_shared && inode->nlookup > 0) {
+    inode->kept = qfs_record_ref(last);
+    qfs_engine_pin(fs->engine, last->object);
+  }
+  if (inode->links != NULL) {
+    g_hash_table_iter_init(&iter, inode->links);
+    while (g_hash_table_iter_next(&iter, &name, NULL))
+      qfs_paths_forget_name_locked(fs, name, FALSE);
+  }
+  qfs_inode_clear_debts_locked(fs, inode);
+  qfs_inode_unname_locked(fs, inode, NULL);
+  return g_slist_concat(pins, qfs_former_begin_locked(inode, last));
+}
+
+void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode) {
+  if (inode->record == NULL)
+    return;
+  QfsInode *dir = qfs_paths_parent_locked(fs, inode->record->key);
+  if (dir != NULL)
+    dir->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+}
+
+gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+                                  GBytes *xattrs) {
+  if (inode->key != NULL || inode->record == NULL ||
+      ((mask & QFS_ATTR_SIZE) != 0 && !g_queue_is_empty(&inode->handles)))
+    return FALSE;
+  QfsRecord *changed = qfs_record_copy(inode->record);
+  qfs_attr_change(&changed->attr, mask, wish);
+  if (xattrs != NULL) {
+    g_bytes_unref(changed->xattrs);
+    changed->xattrs = g_bytes_ref(xattrs);
+  }
+  qfs_record_unref(inode->record);
+  inode->record = changed;
+  if (mask & QFS_ATTR_ATIME)
+    inode->atime_ns = 0;
+  return TRUE;
+}
+
+/* FALSE: the handle was closed meanwhile. */
+static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **pins) {
+  QfsInode *former = handle->inode;
+  if (handle->announced || g_queue_link_index(&former->handles, &handle->link) < 0)
+    return FALSE;
+  *pins = qfs_meeting_keep_locked(fs, handle, NULL);
+  g_queue_unlink(&former->handles, &handle->link);
+  handle->inode = qfs_inode_ref_locked(inode);
+  handle->fills_at_open = 0;
+  handle->follows = TRUE;
+  g_queue_push_tail_link(&inode->handles, &handle->link);
+  qfs_inode_unref_locked(fs, former);
+  return TRUE;
+}
+
+/* O2. The kernel has checked the caller's rights to the former file only. */
+static gboolean may_follow_locked(const QfsCall *call, const QfsRecord *found) {
+  const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
+  return found->number == call->inode->record->number ||
+         (call->handle == NULL && (call->uid == 0 || call->uid == found->attr.uid) &&
+          qfs_permits(found, &caller, W_OK));
+}
+
+static void name_found(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "write",
+                          request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
+    return;
+  }
+  GSList *pins = NULL, *woken = NULL;
+  g_mutex_lock(&fs->lock);
+  QfsInode *inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
+  gboolean ok = S_ISREG(inode->mode) && may_follow_locked(call, request->record) &&
+                (call->handle == NULL || move_handle_locked(fs, call->handle, inode, &pins));
+  if (ok) {
+    woken = qfs_meeting_leave_locked(call);
+    call->follows = call->handle == NULL;
+    qfs_inode_unref_locked(fs, call->inode);
+    call->inode = inode;
+  } else {
+    qfs_inode_unref_locked(fs, inode);
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  qfs_calls_run(woken);
+  if (ok)
+    qfs_call_run(call);
+  else
+    qfs_call_reply_errno(call, ESTALE);
+}
+
+gboolean qfs_former_follow_unlock(QfsCall *call) {
+  const QfsInode *inode = call->inode;
+  if (inode->key != NULL || inode->record == NULL || call->attempts++ >= ATTEMPTS_MAX)
+    return FALSE;
+  if (qfs_key_is_in(inode->record->key, QFS_ORPHAN_DIR))
+    /* what was kept of it is being removed, and who would write there finds nothing */
+    return FALSE;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->record->key, NULL, NULL);
+  g_mutex_unlock(&call->fs->lock);
+  qfs_call_submit(call, request, name_found);
+  return TRUE;
+}

@@ -1,0 +1,232 @@
+/* invalidate.c - see invalidate.h. */
+#include "fs/multihost/invalidate.h"
+#include "fs/file/page_cache.h"
+#include "fs/inode/links.h"
+#include "fs/inode/path.h"
+#include "fs/inode/unlinked.h"
+#include "fs/multihost/relocate.h"
+#include "fs/multihost/retry.h"
+#include "fs/multihost/validity.h"
+
+/* A reader of the page cache that only lacks a processor is waited for so long after its open. */
+#define READER_WAIT_MAX_US 500000
+#define READER_LOOK_US 200
+
+static gboolean is_file(const QfsRecord *record) {
+  return record != NULL && !qfs_record_is_link(record);
+}
+
+static gboolean keeps_name(const QfsForeignWrite *write) {
+  return write->before != NULL && write->after != NULL &&
+         write->before->number == write->after->number;
+}
+
+static QfsInode *inode_of_locked(const QfsFs *fs, const QfsRecord *record) {
+  return record != NULL ? qfs_moves_inode_locked(fs, qfs_inode_number(record)) : NULL;
+}
+
+/* --- readers --- */
+
+static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    const gint64 age_us = g_get_monotonic_time() - handle->opened_us;
+    if (handle->cached && !handle->closed && age_us < READER_WAIT_MAX_US &&
+        (age_us < QFS_ACTIVE_US || qfs_thread_state(handle->thread, NULL) == 'R'))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* The page cache can't hold two versions. So who has just opened the file gets a moment to read it,
+ * as before a `>` on this host. Such a reader needs no request (validity.h K5), and later ones
+ * bypass the cache. Releases the lock meanwhile. */
+static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
+  QfsInode *inode;
+  while ((inode = inode_of_locked(fs, replaced)) != NULL && has_new_cached_reader_locked(inode)) {
+    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+    g_mutex_unlock(&fs->lock);
+    g_usleep(READER_LOOK_US);
+    g_mutex_lock(&fs->lock);
+  }
+}
+
+GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
+  const QfsInode *inode = handle->inode;
+  if (offset == 0 && handle->has_read) { /* another pass */
+    handle->next_offset = 0;
+    return qfs_handle_unpin_locked(handle, NULL);
+  }
+  if (handle->pin == NULL || offset == 0)
+    return NULL;
+  const guint64 pinned = handle->pin->timestamp;
+  if (pinned >= inode->shared.replaced && pinned < inode->shared.patched)
+    return qfs_handle_unpin_locked(handle, NULL);
+  if (pinned < inode->shared.replaced || handle->pin->digest == inode->record->digest)
+    handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
+  return NULL;
+}
+
+/* --- one key --- */
+
+static gboolean has_reader_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (((const QfsHandle *)l->data)->kind != QFS_HANDLE_WRITER)
+      return TRUE;
+  return FALSE;
+}
+
+static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
+  inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+  /* execve(2) may be about to open what was put, and maps it without asking for its size. */
+  if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT)
+    qfs_pages_follow_locked(fs, inode, write->after);
+  else
+    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+  if (write->kind == QFS_FOREIGN_IN_PLACE) {
+    inode->shared.patched = write->after->timestamp;
+    return;
+  }
+  inode->shared.replaced = write->after->timestamp;
+  if (!inode->pending)
+    qfs_inode_clear_debts_locked(fs, inode); /* fs/file/handle.h H1 */
+}
+
+/* The file stays at its key. */
+static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
+  const QfsAttr *before = &write->before->attr, *after = &write->after->attr;
+  if (S_ISREG(inode->mode) &&
+      (write->kind != QFS_FOREIGN_IN_PLACE || write->before->digest != write->after->digest))
+    bytes_changed_locked(fs, inode, write);
+  if (after->mtime_ns != before->mtime_ns &&
+      (after->ctime_ns >= inode->times_ns || !inode->times_dirty))
+    inode->times_ns = 0; /* a directory's remembered times give way */
+}
+
+/* Does the open file go on as the version that was put over? Not while this host changes it: the
+ * answer to that has to find the inode that has the name. */
+static gboolean stays_behind_locked(const QfsInode *inode, const QfsForeignWrite *write) {
+  return write->kind == QFS_FOREIGN_PUT && write->is_whole && S_ISREG(inode->mode) &&
+         has_reader_locked(inode) && inode->named && !inode->pending && inode->mutations == 0 &&
+         inode->blocked == 0 && inode->shared.seen <= write->before->timestamp;
+}
+
+/* As after a put on this host (fs/inode/unlinked.h). */
+static GSList *stay_behind_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write,
+                                  GSList *voids) {
+  voids = qfs_coherence_forget_entry_locked(fs, inode, write->key, FALSE, voids);
+  qfs_paths_drop_entry_locked(fs, write->key, FALSE); /* it would hold the old pieces */
+  inode->shared.is_unseen =
+      inode->record == NULL || inode->record->timestamp != write->before->timestamp;
+  qfs_fs_drop_pins(fs, qfs_former_put_over_locked(fs, inode, write->before));
+  return voids;
+}
+
+/* The kernel has one entry for a directory, also when that has expired, and moves it when it looks the new name up. In the middle of a rename(2) it cannot move it to another parent, and answers ESTALE. */
+static void drop_moved_directory_locked(QfsFs *fs, const QfsRecord *before,
+                                        const QfsRecord *after) {
+  const QfsInode *inode = inode_of_locked(fs, before);
+  if (inode != NULL && qfs_inode_is_dir(inode) &&
+      qfs_key_dir(before->key) != qfs_key_dir(after->key))
+    qfs_paths_drop_entry_locked(fs, before->key, FALSE);
+}
+
+/* The file has left its key. The other keys of the transaction show where it went. */
+static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeignWrite *writes,
+                             guint n) {
+  for (guint i = 0; i < n; i++) {
+    const QfsRecord *after = writes[i].after;
+    if (is_file(after) && after->number == before->number &&
+        !qfs_key_is_in(after->key, QFS_ORPHAN_DIR)) {
+      drop_moved_directory_locked(fs, before, after);
+      qfs_moves_note_locked(fs, after, FALSE);
+      return;
+    }
+  }
+  if (!qfs_key_is_in(before->key, QFS_ORPHAN_DIR))
+    qfs_moves_note_locked(fs, before, TRUE);
+}
+
+/* The other host stores the directory's times up to a second later. They are shown here at once. */
+static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
+  QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
+  if (dir != NULL)
+    dir->times_ns = MAX(dir->times_ns, qfs_fs_now_ns());
+  if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))
+    qfs_paths_drop_entry_locked(fs, write->key, FALSE); /* it would hold a removed file */
+  qfs_names_drop_link_locked(fs, write->key);
+  voids = qfs_coherence_forget_attr_locked(dir, voids);
+  return qfs_coherence_forget_entry_locked(fs, inode_of_locked(fs, write->before), write->key,
+                                           FALSE, voids);
+}
+
+static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
+  QfsInode *inode = inode_of_locked(fs, write->before);
+  qfs_coherence_mark_locked(fs, write->key);
+  if (!keeps_name(write) && write->before != write->after)
+    voids = name_changed_locked(fs, write, voids);
+  else if (inode != NULL && is_file(write->before) && stays_behind_locked(inode, write))
+    voids = stay_behind_locked(fs, inode, write, voids);
+  else if (inode != NULL && is_file(write->before) && is_file(write->after))
+    file_changed_locked(fs, inode, write);
+  /* The kernel answers fgetxattr of an access list from its own copy, which has no timeout. */
+  if (inode != NULL && write->after != NULL &&
+      !g_bytes_equal(write->before->xattrs, write->after->xattrs))
+    return g_slist_prepend(voids, GSIZE_TO_POINTER(inode->ino));
+  return qfs_coherence_forget_attr_locked(inode, voids);
+}
+
+/* After the moves. */
+static void follow_locked(QfsFs *fs, const QfsForeignWrite *write) {
+  const gboolean is_kept = write->after != NULL && qfs_key_is_in(write->key, QFS_ORPHAN_DIR);
+  QfsInode *inode = inode_of_locked(fs, write->after);
+  if (inode != NULL && qfs_record_is_link(write->after))
+    qfs_names_offer_link_locked(fs, inode, write->key, fs->generation);
+  if (!is_kept)
+    inode = inode_of_locked(fs, write->before);
+  if (inode == NULL)
+    return;
+  if (is_kept) {
+    inode->shared.is_kept_elsewhere = TRUE;
+    qfs_coherence_mark_locked(fs, inode->key);
+  }
+  qfs_following_keep_locked(fs, inode);
+}
+
+/* --- all keys --- */
+
+static GSList *forget_all_locked(QfsFs *fs) {
+  GSList *voids = NULL;
+  GHashTableIter iter;
+  gpointer value;
+  qfs_coherence_mark_locked(fs, NULL);
+  g_hash_table_iter_init(&iter, fs->by_file);
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    QfsInode *inode = value;
+    if (inode->record != NULL)
+      inode->shared.replaced = inode->record->timestamp + 1;
+    if (!inode->times_dirty)
+      inode->times_ns = 0;
+    qfs_pages_outdated_locked(fs, inode, NULL, NULL);
+    voids = qfs_coherence_forget_attr_locked(inode, voids);
+    voids = qfs_coherence_forget_entry_locked(fs, inode, inode->key, TRUE, voids);
+  }
+  return voids;
+}
+
+void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
+  g_mutex_lock(&fs->lock);
+  GSList *voids = n == 0 ? forget_all_locked(fs) : NULL;
+  for (guint i = 0; i < n; i++)
+    if (writes[i].kind == QFS_FOREIGN_REPLACED && keeps_name(&writes[i]))
+      wait_for_readers_locked(fs, writes[i].before);
+  for (guint i = 0; i < n; i++)
+    voids = forget_locked(fs, &writes[i], voids);
+  for (guint i = 0; i < n; i++)
+    if (is_file(writes[i].before) && !(keeps_name(&writes[i]) && is_file(writes[i].after)))
+      file_left_locked(fs, writes[i].before, writes, n);
+  for (guint i = 0; i < n; i++)
+    follow_locked(fs, &writes[i]);
+  g_mutex_unlock(&fs->lock);
+  qfs_coherence_void(fs, voids);
+}

@@ -1,0 +1,88 @@
+/* path_walk.c - see path_walk.h. */
+#include "fs/multihost/path_walk.h"
+
+#include <linux/fuse.h>
+
+/* Threads that share a slot displace each other, which costs them a request. */
+#define SLOTS 1021
+
+typedef struct {
+  pid_t thread;
+  gint64 since_us;
+  fuse_ino_t checked; /* of its last GETATTR; 0: something else came since */
+  gint64 checked_us;  /* monotonic */
+  fuse_ino_t told;    /* of the answer to its last request; 0: none */
+  gint64 told_us;     /* monotonic */
+} Walk;
+
+struct QfsWalks {
+  Walk slots[SLOTS];
+};
+
+QfsWalks *qfs_walks_new(void) {
+  return g_new0(QfsWalks, 1);
+}
+
+static gboolean follows_check_locked(const QfsFs *fs, const Walk *walk, fuse_ino_t ino) {
+  const QfsInode *inode = g_hash_table_lookup(fs->by_ino, GSIZE_TO_POINTER(ino));
+  return walk->checked == ino && inode != NULL && inode->shared.attr_until_us < walk->checked_us;
+}
+
+static gboolean follows_answer(const Walk *walk, fuse_ino_t ino) {
+  return walk->told == ino && g_get_monotonic_time() - walk->told_us < QFS_WALK_STEP_US;
+}
+
+static gboolean continues_locked(const QfsFs *fs, const Walk *walk,
+                                 const struct fuse_in_header *header) {
+  const struct fuse_getattr_in *getattr = (const void *)(header + 1);
+  switch (header->opcode) {
+  case FUSE_LOOKUP:
+  case FUSE_OPEN:
+  case FUSE_CREATE:
+  case FUSE_MKDIR:
+  case FUSE_MKNOD:
+  case FUSE_SYMLINK:
+  case FUSE_UNLINK:
+  case FUSE_RMDIR:
+    return follows_check_locked(fs, walk, header->nodeid);
+  case FUSE_GETATTR: /* a second one is another stat(2) */
+    return walk->checked != header->nodeid && !(getattr->getattr_flags & FUSE_GETATTR_FH) &&
+           follows_answer(walk, header->nodeid);
+  case FUSE_GETXATTR:
+  case FUSE_LISTXATTR:
+    return follows_answer(walk, header->nodeid);
+  default:
+    return FALSE;
+  }
+}
+
+gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request) {
+  const struct fuse_in_header *header = request->mem;
+  const pid_t thread = (pid_t)header->pid;
+  if (thread == 0)
+    return qfs_boottime_us();
+  g_mutex_lock(&fs->lock);
+  Walk *walk = &fs->walks->slots[thread % SLOTS];
+  if (walk->thread != thread)
+    *walk = (Walk){.thread = thread};
+  if (!continues_locked(fs, walk, header))
+    walk->since_us = qfs_boottime_us();
+  walk->told = 0;
+  if (header->opcode == FUSE_GETATTR) {
+    walk->checked = header->nodeid;
+    walk->checked_us = g_get_monotonic_time();
+  } else if (header->opcode != FUSE_LOOKUP && header->opcode != FUSE_GETXATTR) {
+    walk->checked = 0;
+  }
+  const gint64 since_us = walk->since_us;
+  g_mutex_unlock(&fs->lock);
+  return since_us;
+}
+
+void qfs_walks_note_answer_locked(const QfsCall *call) {
+  Walk *walk = &call->fs->walks->slots[call->thread % SLOTS];
+  if (walk->thread == call->thread) {
+    walk->told = call->inode->ino;
+    walk->told_us = g_get_monotonic_time();
+  }
+}

@@ -1,0 +1,268 @@
+/* retry.c - see retry.h. */
+#include "fs/multihost/retry.h"
+#include "fs/file/handle.h"
+#include "fs/inode/access.h"
+#include "fs/multihost/relocate.h"
+#include "fs/multihost/validity.h"
+
+#include <string.h>
+#include <unistd.h>
+
+/* A GET asks again so often while this host changes the file's name. */
+#define RETRY_US 1000
+
+typedef struct {
+  QfsFs *fs;
+  QfsInode *inode; /* referenced; may be NULL */
+  QfsRequest *request;
+  QfsRequestDone done; /* the requester's */
+  gpointer user_data;
+  guint64 first, latest; /* fs->generation at its submissions */
+  gint64 until_us;       /* it is not sent again after that */
+  GList link;            /* in fs->followed */
+} Followed;
+
+/* Gives the requester its answer. Lock held, released. */
+static void finish_unlock(Followed *followed) {
+  QfsFs *fs = followed->fs;
+  QfsRequest *request = followed->request;
+  g_mutex_unlock(&fs->lock);
+  request->done = followed->done;
+  request->user_data = followed->user_data;
+  request->done(request, request->user_data);
+
+  g_mutex_lock(&fs->lock);
+  qfs_moves_replay_locked(fs, followed->first);
+  g_queue_unlink(&fs->followed, &followed->link);
+  const Followed *oldest = g_queue_peek_head(&fs->followed);
+  qfs_moves_forget_locked(fs, oldest != NULL ? oldest->first : fs->generation);
+  char *orphan = followed->inode != NULL ? qfs_inode_abandoned_locked(fs, followed->inode) : NULL;
+  qfs_inode_unref_locked(fs, followed->inode);
+  g_mutex_unlock(&fs->lock);
+  qfs_handle_remove_orphan(fs, orphan);
+  g_slice_free(Followed, followed);
+  g_atomic_int_add(&fs->in_flight, -1);
+}
+
+static void finish_as_unlock(Followed *followed, QfsStatus status, const QfsRecord *record) {
+  followed->request->status = status;
+  followed->request->record = record != NULL ? qfs_record_ref(record) : NULL;
+  finish_unlock(followed);
+}
+
+static void submit_unlock(Followed *followed, QfsRequest *request) {
+  QfsFs *fs = followed->fs;
+  followed->latest = fs->generation;
+  g_mutex_unlock(&fs->lock);
+  qfs_engine_submit(fs->engine, request);
+}
+
+static void resubmit_unlock(Followed *followed) {
+  QfsRequest *request = followed->request;
+  if (followed->inode->key != NULL) {
+    g_free(request->key);
+    request->key = g_strdup(followed->inode->key);
+  }
+  request->status = QFS_OK;
+  request->op = NULL;
+  submit_unlock(followed, request);
+}
+
+static void resubmit_due(gpointer data) {
+  Followed *followed = data;
+  g_mutex_lock(&followed->fs->lock);
+  resubmit_unlock(followed);
+}
+
+/* --- a removed file --- */
+
+/* Pieces are collected in the end, and another host that keeps the file may write to it. */
+static gboolean needs_keeping(const QfsInode *inode) {
+  return inode->shared.last != NULL && inode->handles.length > 0 &&
+         (!qfs_object_is_none(inode->shared.last->object) || inode->shared.is_kept_elsewhere);
+}
+
+static void kept(QfsRequest *keep, gpointer user_data) {
+  Followed *followed = user_data;
+  QfsInode *inode = followed->inode;
+  g_mutex_lock(&followed->fs->lock);
+  if (keep->status == QFS_OK) {
+    qfs_moves_kept_locked(followed->fs, inode, keep->key);
+    resubmit_unlock(followed);
+  } else if (followed->request->type == QFS_REQUEST_GET && inode->shared.last != NULL &&
+             !inode->shared.is_kept_elsewhere) {
+    finish_as_unlock(followed, QFS_OK, inode->shared.last); /* a full store can still be read */
+  } else {
+    finish_as_unlock(followed, keep->status, NULL);
+  }
+  qfs_request_free(keep);
+}
+
+static void follow_removed_unlock(Followed *followed) {
+  const QfsInode *inode = followed->inode;
+  if (followed->request->type == QFS_REQUEST_LINK) {
+    finish_as_unlock(followed, QFS_NOT_FOUND, NULL);
+  } else if (followed->request->type == QFS_REQUEST_GET && !needs_keeping(inode)) {
+    finish_as_unlock(followed, QFS_OK, inode->shared.last);
+  } else {
+    QfsRequest *keep = qfs_request_new(QFS_REQUEST_KEEP, NULL, kept, followed);
+    keep->key = qfs_moves_orphan_key(inode);
+    keep->record = qfs_record_ref(inode->shared.last);
+    keep->now_ns = followed->request->now_ns;
+    submit_unlock(followed, keep);
+  }
+}
+
+/* --- a file whose move this host has missed --- */
+
+/* The file is nowhere. It goes on as the version that is known here, if that is whole. */
+static void lose_locked(QfsFs *fs, QfsInode *inode) {
+  if (inode->shared.last != NULL || inode->key == NULL)
+    return;
+  if (inode->known == QFS_KNOWN_ALL)
+    qfs_moves_note_locked(fs, inode->record, TRUE);
+  if (inode->shared.last == NULL)
+    qfs_inode_unname_locked(fs, inode, NULL);
+}
+
+static void searched(QfsRequest *search, gpointer user_data) {
+  Followed *followed = user_data;
+  QfsFs *fs = followed->fs;
+  g_mutex_lock(&fs->lock);
+  if (search->status != QFS_OK && search->status != QFS_NOT_FOUND) {
+    finish_as_unlock(followed, search->status, NULL);
+  } else {
+    if (search->status == QFS_OK && !qfs_key_is_in(search->record->key, QFS_ORPHAN_DIR))
+      qfs_moves_seen_locked(fs, followed->inode, search->record, followed->latest);
+    else if (g_strcmp0(followed->inode->key, followed->request->key) == 0)
+      lose_locked(fs, followed->inode);
+    resubmit_unlock(followed);
+  }
+  qfs_request_free(search);
+}
+
+/* --- answers --- */
+
+static gboolean has_missed(const QfsRequest *request) {
+  if (request->only_number == 0)
+    return FALSE;
+  if (qfs_record_exists(request->record))
+    return request->record->number != request->only_number;
+  /* LINK lacks the directory of the new name. */
+  return request->status == (request->type == QFS_REQUEST_LINK ? QFS_STALE : QFS_NOT_FOUND);
+}
+
+static void follow_unlock(Followed *followed) {
+  QfsFs *fs = followed->fs;
+  const QfsInode *inode = followed->inode;
+  QfsRequest *request = followed->request;
+  const gint64 now_us = g_get_monotonic_time();
+  g_clear_pointer(&request->record, qfs_record_unref);
+  g_clear_pointer(&request->replaced, qfs_record_unref);
+  request->more = FALSE;
+  if (followed->until_us == 0)
+    followed->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
+  if (inode->key == NULL || inode->pending) { /* what was never stored has not moved */
+    finish_as_unlock(followed, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
+  } else if (now_us > followed->until_us) {
+    finish_as_unlock(followed, QFS_NO_QUORUM, NULL);
+  } else if (inode->shared.last != NULL) {
+    follow_removed_unlock(followed);
+  } else if (strcmp(inode->key, request->key) != 0 ||
+             qfs_coherence_is_marked_locked(fs, inode->key, followed->latest)) {
+    resubmit_unlock(followed);
+  } else if (request->type == QFS_REQUEST_GET && inode->blocked > 0) {
+    qfs_timer_add(fs->timer, now_us + RETRY_US, resubmit_due, followed);
+    g_mutex_unlock(&fs->lock);
+  } else {
+    QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, followed);
+    search->number = inode->st_ino;
+    submit_unlock(followed, search);
+  }
+}
+
+/* A created file is the one that its first write found or made. */
+static void found_locked(const Followed *followed) {
+  QfsFs *fs = followed->fs;
+  QfsInode *inode = followed->inode;
+  const QfsRequest *request = followed->request;
+  if (inode->pending && request->record->kind == QFS_KIND_VALUE)
+    qfs_moves_register_locked(fs, inode, request->record->number);
+  if (request->record->number != inode->st_ino)
+    return;
+  qfs_moves_seen_locked(fs, inode, request->record, followed->latest);
+  if (request->status != QFS_OK)
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, followed->latest);
+}
+
+static void answered(QfsRequest *request, gpointer user_data) {
+  Followed *followed = user_data;
+  g_mutex_lock(&followed->fs->lock);
+  if (followed->inode != NULL && has_missed(request)) {
+    follow_unlock(followed);
+    return;
+  }
+  if (request->status == QFS_OK)
+    qfs_moves_note_answer_locked(followed->fs, request);
+  if (followed->inode != NULL && qfs_record_exists(request->record))
+    found_locked(followed);
+  finish_unlock(followed);
+}
+
+/* --- requests --- */
+
+/* The kernel took the file for a new one, and checked nothing. Another host may have made it. */
+static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
+                             const QfsRequest *request) {
+  const Followed *followed = request->user_data;
+  const QfsCaller creator = {.uid = request->attr.uid, .gid = followed->inode->shared.creator_gid};
+  return file == NULL || file->attr.uid == creator.uid || qfs_permits(file, &creator, W_OK)
+             ? QFS_OK
+             : QFS_DENIED;
+}
+
+static void address_locked(Followed *followed, QfsInode *inode) {
+  QfsRequest *request = followed->request;
+  const QfsRequestType type = request->type;
+  if (inode == NULL || (type != QFS_REQUEST_GET && type != QFS_REQUEST_WRITE &&
+                        type != QFS_REQUEST_SETATTR && type != QFS_REQUEST_LINK))
+    return;
+  followed->inode = qfs_inode_ref_locked(inode);
+  if (type != QFS_REQUEST_WRITE || !(request->flags & QFS_WRITE_CREATE))
+    request->only_number = inode != followed->fs->root ? inode->st_ino : 0;
+  else if (request->attr.uid != 0)
+    request->may = creator_may;
+}
+
+static Followed *followed_new_locked(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
+  Followed *followed = g_slice_new(Followed);
+  *followed = (Followed){.fs = fs,
+                         .request = request,
+                         .done = request->done,
+                         .user_data = request->user_data,
+                         .first = fs->generation,
+                         .link.data = followed};
+  address_locked(followed, inode);
+  request->done = answered;
+  request->user_data = followed;
+  g_queue_push_tail_link(&fs->followed, &followed->link);
+  g_atomic_int_inc(&fs->in_flight);
+  return followed;
+}
+
+void qfs_following_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request) {
+  g_mutex_lock(&fs->lock);
+  submit_unlock(followed_new_locked(fs, inode, request), request);
+}
+
+static void keeping_done(QfsRequest *request, gpointer fs) {
+  qfs_fs_log_failure(fs, "keeping of a removed file", request->key, request->status);
+  qfs_request_free(request);
+}
+
+void qfs_following_keep_locked(QfsFs *fs, QfsInode *inode) {
+  if (!needs_keeping(inode))
+    return;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, keeping_done, fs);
+  qfs_timer_add(fs->timer, 0, resubmit_due, followed_new_locked(fs, inode, request));
+}

@@ -1,0 +1,236 @@
+/* validity.c - see validity.h. */
+#include "fs/multihost/validity.h"
+#include "fs/fuse/notify.h"
+#include "fs/inode/path.h"
+
+#include <string.h>
+
+/* Keys with the same hash share a mark. That costs a GET, which the engine mostly knows. */
+#define MARKS 65536
+/* The kernel counts a timeout from when the caller runs again, which may be so much later. */
+#define TIMEOUT_SLACK_US 250000
+/* K4: the kernel keeps a name for at most so long, which bounds the wait of a path walk. */
+#define ENTRY_MAX_US G_USEC_PER_SEC
+/* After such a wait it keeps no names of that directory for so long. */
+#define RESTLESS_US (10 * G_USEC_PER_SEC)
+/* .quorumfs is reached through the root, also when the store does not answer for so long. */
+#define ROOT_WAIT_US G_USEC_PER_SEC
+
+/* --- marks --- */
+
+struct QfsMarks {
+  guint64 of_all, of_key[MARKS]; /* fs->generation after the last change */
+};
+
+QfsMarks *qfs_marks_new(void) {
+  return g_new0(QfsMarks, 1);
+}
+
+void qfs_coherence_mark_locked(QfsFs *fs, const char *key) {
+  if (key != NULL)
+    fs->marks->of_key[qfs_key_hash(key) % MARKS] = ++fs->generation;
+  else
+    fs->marks->of_all = ++fs->generation;
+}
+
+gboolean qfs_coherence_is_marked_locked(const QfsFs *fs, const char *key, guint64 generation) {
+  return MAX(fs->marks->of_all, fs->marks->of_key[qfs_key_hash(key) % MARKS]) > generation;
+}
+
+/* --- K1 --- */
+
+static gboolean is_stored(const QfsInode *inode) {
+  return !inode->control && !inode->pending && inode->key != NULL;
+}
+
+/* How long the record stays current; negative: it is not. A change by this host counts from its
+ * submission, as other hosts may show it before its answer is here. */
+static gint64 current_us_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
+  if (!is_stored(inode) || inode->mutations > 0 || inode->blocked > 0 ||
+      qfs_coherence_is_marked_locked(fs, inode->key, inode->shared.asked))
+    return -1;
+  if (since_us == QFS_SINCE_ANY)
+    return 0;
+  const gint64 left_us = fs->engine->ops->current_us(fs->engine, inode->key, since_us);
+  return inode->named ? left_us : MIN(left_us, 0);
+}
+
+gboolean qfs_coherence_is_current_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
+  return is_stored(inode) ? current_us_locked(fs, inode, since_us) >= 0 : !inode->shared.is_unseen;
+}
+
+/* Counted by g_atomic_rc_box: the request has it, and the root's timer. */
+typedef struct {
+  QfsFs *fs;
+  QfsInode *inode;
+  guint64 generation;
+  gboolean is_of_former; /* it only waits until the key's present version may be shown */
+  QfsCall *call;         /* fs->lock; NULL: it has gone on */
+} Refresh;
+
+static void refreshed(QfsRequest *request, gpointer user_data) {
+  Refresh *refresh = user_data;
+  QfsFs *fs = refresh->fs;
+  QfsInode *inode = refresh->inode;
+  g_mutex_lock(&fs->lock);
+  if (request->status == QFS_OK)
+    qfs_inode_learn_locked(fs, inode, request->record, qfs_known_of(request), refresh->generation);
+  if (refresh->is_of_former)
+    inode->shared.is_unseen = FALSE;
+  qfs_inode_trim_locked(inode);
+  const gboolean goes_on = request->status == QFS_OK || inode->key == NULL || inode == fs->root;
+  QfsCall *call = g_steal_pointer(&refresh->call);
+  qfs_inode_unref_locked(fs, inode);
+  g_mutex_unlock(&fs->lock);
+  if (call != NULL && goes_on)
+    qfs_call_run(call);
+  else if (call != NULL)
+    qfs_call_reply_status(call, "get", request->status);
+  g_atomic_rc_box_release(refresh);
+  qfs_fs_request_end(fs, request);
+}
+
+static void root_wait_due(gpointer data) {
+  Refresh *refresh = data;
+  g_mutex_lock(&refresh->fs->lock);
+  QfsCall *call = g_steal_pointer(&refresh->call);
+  g_mutex_unlock(&refresh->fs->lock);
+  if (call != NULL)
+    qfs_call_run(call);
+  g_atomic_rc_box_release(refresh);
+}
+
+/* FALSE: the inode is current. TRUE: the call runs when it is. */
+static gboolean refresh_first(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  g_mutex_lock(&fs->lock);
+  if (qfs_coherence_is_current_locked(fs, inode, call->since_us)) {
+    g_mutex_unlock(&fs->lock);
+    return FALSE;
+  }
+  Refresh *refresh = g_atomic_rc_box_new(Refresh);
+  const gboolean is_former = inode->key == NULL;
+  *refresh = (Refresh){fs, qfs_inode_ref_locked(inode), fs->generation, is_former, call};
+  QfsRequest *request = qfs_request_new(
+      QFS_REQUEST_GET, is_former ? inode->record->key : inode->key, refreshed, refresh);
+  request->since_us = call->since_us;
+  if (call->operation != QFS_OPERATION_GET && g_queue_is_empty(&inode->handles))
+    request->flags = QFS_GET_ATTRS;
+  g_mutex_unlock(&fs->lock);
+  if (inode == fs->root)
+    qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),
+                  root_wait_due, g_atomic_rc_box_acquire(refresh));
+  qfs_fs_submit_for(fs, is_former ? NULL : inode, request);
+  return TRUE;
+}
+
+void qfs_coherence_run(QfsCall *call) {
+  if (!call->fs->is_shared || !refresh_first(call))
+    qfs_call_run(call);
+}
+
+/* --- what the kernel may keep --- */
+
+static gint64 cacheable_us_locked(QfsFs *fs, const QfsInode *inode) {
+  if (inode->dropping > 0 || g_get_monotonic_time() < inode->contended_until_us)
+    return 0;
+  return current_us_locked(fs, inode, 0);
+}
+
+static double grant(gint64 timeout_us, gint64 *until_us) {
+  if (timeout_us <= 0)
+    return 0;
+  *until_us = MAX(*until_us, g_get_monotonic_time() + timeout_us + TIMEOUT_SLACK_US);
+  return (double)timeout_us / G_USEC_PER_SEC;
+}
+
+double qfs_coherence_attr_timeout_locked(QfsFs *fs, QfsInode *inode) {
+  const gint64 timeout_us = qfs_inode_may_keep_attr(inode) ? cacheable_us_locked(fs, inode) : 0;
+  inode->told = timeout_us > 0 && inode->record != NULL ? inode->record->timestamp : 0;
+  return grant(timeout_us, &inode->shared.attr_until_us);
+}
+
+/* A name that the kernel keeps is costly to remove. So it keeps only those that hot gets need. */
+double qfs_coherence_entry_timeout_locked(const QfsCall *call) {
+  QfsInode *inode = call->inode;
+  if (call->dir == NULL || g_get_monotonic_time() < call->dir->shared.restless_until_us ||
+      (!qfs_inode_is_dir(inode) && inode->fills == inode->clean_fills))
+    return 0;
+  g_autofree char *key = qfs_key_in(call->dir->st_ino, call->name);
+  const gint64 left_us = g_strcmp0(key, inode->key) == 0 ? cacheable_us_locked(call->fs, inode) : 0;
+  return grant(MIN(left_us, ENTRY_MAX_US), &inode->shared.entry_until_us);
+}
+
+gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode) {
+  return inode->record != NULL && inode->record->attr.size <= QFS_INLINE_MAX &&
+         inode->record->tail_offset == 0 && !inode->shared.was_locked &&
+         cacheable_us_locked(fs, inode) > 0;
+}
+
+/* --- what the kernel is to forget --- */
+
+/* With the name the kernel keeps the access list, which goes with the attributes. */
+GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *voids) {
+  if (inode == NULL ||
+      g_get_monotonic_time() >= MAX(inode->shared.attr_until_us, inode->shared.entry_until_us))
+    return voids;
+  return g_slist_prepend(voids, GSIZE_TO_POINTER(inode->ino));
+}
+
+void qfs_coherence_void(QfsFs *fs, GSList *voids) {
+  for (const GSList *l = voids; l != NULL; l = l->next)
+    qfs_notify_void_attr(fs->notify, GPOINTER_TO_SIZE(l->data));
+  g_slist_free(voids);
+}
+
+/* K4. Counted by g_atomic_rc_box: the notification has it, and the timer. The timer is needed
+ * because a caller that waits may hold the directory's lock. */
+typedef struct {
+  QfsFs *fs;
+  QfsInode *dir; /* fs->lock; NULL: the name is gone */
+} StaleEntry;
+
+static void entry_gone(gpointer data) {
+  StaleEntry *entry = data;
+  QfsFs *fs = entry->fs;
+  g_mutex_lock(&fs->lock);
+  QfsInode *dir = g_steal_pointer(&entry->dir);
+  GSList *woken = dir != NULL && --dir->dropping == 0 ? qfs_inode_wake_locked(dir) : NULL;
+  qfs_inode_unref_locked(fs, dir);
+  g_mutex_unlock(&fs->lock);
+  qfs_calls_run(woken);
+  g_atomic_rc_box_release(entry);
+}
+
+GSList *qfs_coherence_forget_entry_locked(QfsFs *fs, const QfsInode *inode, const char *key,
+                                          gboolean gentle, GSList *voids) {
+  const gint64 now_us = g_get_monotonic_time();
+  if (inode == NULL || key == NULL || now_us >= inode->shared.entry_until_us)
+    return voids;
+  QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, gentle);
+  if (dir == NULL)
+    return voids;
+  StaleEntry *entry = g_atomic_rc_box_new(StaleEntry);
+  *entry = (StaleEntry){fs, qfs_inode_ref_locked(dir)};
+  dir->dropping++;
+  dir->shared.restless_until_us = now_us + RESTLESS_US;
+  qfs_notify_after_names(fs->notify, entry_gone, g_atomic_rc_box_acquire(entry));
+  qfs_timer_add(fs->timer, inode->shared.entry_until_us, entry_gone, entry);
+  return qfs_coherence_forget_attr_locked(dir, voids);
+}
+
+void qfs_coherence_before_change(const QfsCall *call, const char *key, const char *key2) {
+  QfsFs *fs = call->fs;
+  const QfsInode *const inodes[] = {call->inode, call->target};
+  GSList *voids = NULL;
+  g_mutex_lock(&fs->lock);
+  /* A renamed entry takes its timeout along, perhaps into a directory without a lease. */
+  for (guint i = 0; i < G_N_ELEMENTS(inodes); i++) {
+    voids = qfs_coherence_forget_attr_locked(inodes[i], voids);
+    voids = qfs_coherence_forget_entry_locked(fs, inodes[i], key, TRUE, voids);
+    voids = qfs_coherence_forget_entry_locked(fs, inodes[i], key2, TRUE, voids);
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_coherence_void(fs, voids);
+}

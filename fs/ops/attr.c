@@ -1,0 +1,734 @@
+/* attr.c - what is there: lookup, forget, attributes, symlink targets, statfs.
+ *
+ * LOOKUP always asks the engine; GETATTR answers from the inode's record while that is known to be
+ * current (this daemon is the only writer, so it stays so until something here changes it).
+ * On a shared store both answer from the record as far as fs/multihost/validity.h allows.
+ */
+#include "fs/file/handle.h"
+#include "fs/file/page_cache.h"
+#include "fs/file/readers_and_truncation.h"
+#include "fs/fuse/notify.h"
+#include "fs/inode/atime.h"
+#include "fs/inode/links.h"
+#include "fs/inode/unlinked.h"
+#include "fs/multihost/path_walk.h"
+#include "fs/multihost/validity.h"
+#include "fs/ops/control.h"
+#include "fs/util/acl.h"
+
+#include <string.h>
+#include <sys/statvfs.h>
+
+/* --- lookup --- */
+
+/* Sends an entry, or ENOENT as a cacheable negative one; a lookup that the kernel did not take is
+ * undone. */
+void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry) {
+  QfsFs *fs = call->fs;
+  if (!qfs_call_claim(call)) {
+    if (entry->ino != 0)
+      qfs_inode_forget(fs, entry->ino, 1);
+    qfs_call_end_late(call);
+    return;
+  }
+  if (fuse_reply_entry(call->req, entry) != 0 && entry->ino != 0)
+    qfs_inode_forget(fs, entry->ino, 1);
+  qfs_call_end(call);
+}
+
+static void reply_absent(QfsCall *call) {
+  struct fuse_entry_param entry = {.entry_timeout = call->fs->is_shared ? 0 : QFS_CACHE_SECONDS};
+  qfs_reply_entry(call, &entry);
+}
+
+static void run_found(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  struct fuse_entry_param entry;
+  g_mutex_lock(&fs->lock);
+  gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
+  gboolean found = !waits && qfs_inode_entry_locked(fs, call->inode, &entry);
+  if (found && fs->is_shared) {
+    entry.entry_timeout = qfs_coherence_entry_timeout_locked(call);
+    qfs_walks_note_answer_locked(call);
+  }
+  g_mutex_unlock(&fs->lock);
+  if (found)
+    qfs_reply_entry(call, &entry);
+  else if (!waits)
+    qfs_call_reply_errno(call, ESTALE);
+}
+
+static void lookup_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status == QFS_NOT_FOUND) {
+    g_mutex_lock(&fs->lock);
+    QfsInode *inode = qfs_inode_by_key_locked(fs, request->key);
+    gboolean pending = inode != NULL && inode->pending;
+    if (inode != NULL && !pending && !fs->is_shared && inode->mutations == 0 &&
+        call->generation == fs->generation)
+      qfs_inode_lose_name_locked(fs, inode, request->key); /* deleted behind the kernel's back */
+    g_mutex_unlock(&fs->lock);
+    if (pending && call->attempts++ < 8)
+      qfs_call_run(call);
+    else
+      reply_absent(call);
+    return;
+  }
+  if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "lookup", request->status);
+    return;
+  }
+  g_mutex_lock(&fs->lock);
+  if (qfs_names_outran_locked(fs, request->key, request->record) && call->attempts++ < 8) {
+    g_mutex_unlock(&fs->lock);
+    qfs_call_run(call);
+    return;
+  }
+  call->inode = qfs_names_inode_locked(fs, request, call->generation, FALSE);
+  g_mutex_unlock(&fs->lock);
+  call->run = run_found;
+  run_found(call);
+}
+
+static void run_lookup(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  char *key = NULL;
+  g_mutex_lock(&fs->lock);
+  int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
+  if (error != 0) {
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, error);
+    return;
+  }
+  QfsInode *inode = qfs_inode_by_key_locked(fs, key);
+  if (inode != NULL && inode->blocked > 0) {
+    qfs_call_park_locked(call, inode, 0);
+    g_mutex_unlock(&fs->lock);
+    g_free(key);
+    return;
+  }
+  struct fuse_entry_param entry;
+  if (inode != NULL && inode->pending && qfs_inode_entry_locked(fs, inode, &entry)) {
+    g_mutex_unlock(&fs->lock);
+    g_free(key);
+    qfs_reply_entry(call, &entry);
+    return;
+  }
+  if (fs->is_shared && inode != NULL && !qfs_inode_is_linked_locked(inode) &&
+      qfs_coherence_is_current_locked(fs, inode, call->since_us))
+    call->inode = qfs_inode_ref_locked(inode);
+  g_mutex_unlock(&fs->lock);
+  if (call->inode != NULL) {
+    g_free(key);
+    call->run = run_found;
+    run_found(call);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
+  request->key = key;
+  request->flags = fs->is_shared ? QFS_GET_ATTRS : 0;
+  qfs_call_submit(call, request, lookup_done);
+}
+
+/* --- a file of which somebody has a handle (open_by_handle_at(2)), and its directory --- */
+
+static void find_by_number(QfsCall *call, guint64 number);
+
+static void numbered_found(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "lookup by handle",
+                          request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
+    return;
+  }
+  if (call->flags) { /* ".." */
+    call->flags = FALSE;
+    find_by_number(call, MAX(qfs_key_dir(request->record->key), QFS_ROOT_NUMBER));
+    return;
+  }
+  g_mutex_lock(&fs->lock);
+  call->inode =
+      qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
+  g_mutex_unlock(&fs->lock);
+  call->run = run_found;
+  run_found(call);
+}
+
+static void find_by_number(QfsCall *call, guint64 number) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
+  request->number = number;
+  qfs_call_submit(call, request, numbered_found);
+}
+
+static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
+  const gboolean is_above = strcmp(name, "..") == 0;
+  QfsCall *call = qfs_call_new(req, is_above || strcmp(name, ".") == 0 ? NULL : run_lookup);
+  if (call->run == NULL) {
+    call->flags = is_above;
+    find_by_number(call, parent);
+    return;
+  }
+  call->dir = qfs_inode_get(call->fs, parent);
+  if (call->dir == NULL) {
+    qfs_call_reply_errno(call, ESTALE);
+    return;
+  }
+  call->name = g_strdup(name);
+  if (qfs_control_owns_child(call->dir, name))
+    qfs_control_lookup(call);
+  else
+    run_lookup(call);
+}
+
+static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {
+  qfs_inode_forget(fuse_req_userdata(req), ino, nlookup);
+  fuse_reply_none(req);
+}
+
+static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets) {
+  QfsFs *fs = fuse_req_userdata(req);
+  for (size_t i = 0; i < count; i++)
+    qfs_inode_forget(fs, forgets[i].ino, forgets[i].nlookup);
+  fuse_reply_none(req);
+}
+
+/* --- getattr --- */
+
+static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
+  if (!qfs_call_claim(call)) {
+    qfs_call_end_late(call);
+    return;
+  }
+  fuse_reply_attr(call->req, st, timeout);
+  qfs_call_end(call);
+}
+
+/* Who has opened the file, and is about to read it. */
+static gboolean begins_to_read(const QfsHandle *handle, pid_t thread) {
+  return handle->kind == QFS_HANDLE_READER && handle->pinned && !handle->has_read &&
+         handle->thread == thread && g_get_monotonic_time() < handle->pin_until_us;
+}
+
+/* Whoever maps a file asks for its size before, and the kernel has that of the `>` already. A `>`
+ * is mostly over in a moment, and then both agree again: who asks by stat(2) or fstat(2) waits for
+ * that. Not lseek(2), which names the handle (`fi`): the kernel has locked the file meanwhile. */
+static gboolean waits_for_truncation_locked(QfsCall *call) {
+  if (call->waited || call->has_handle)
+    return FALSE;
+  for (const GList *l = call->inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (!handle->truncates || handle->kept || handle->closed ||
+        g_get_monotonic_time() - handle->active_us >= QFS_OPEN_WAIT_US ||
+        qfs_thread_is_beside(handle->thread, call->thread))
+      continue;
+    qfs_call_park_locked(call, call->inode, QFS_OPEN_WAIT_US);
+    return TRUE;
+  }
+  return FALSE;
+}
+
+/* A `>` that writes nothing for a while has emptied the file. */
+static gboolean has_emptied(const QfsHandle *handle) {
+  return handle->replacing && handle->truncates &&
+         g_get_monotonic_time() - handle->active_us >= QFS_ACTIVE_US;
+}
+
+/* tar, cp and rsync ask for the size first. So beside a `>` that is about to write stat(2) tells
+ * the value before, and who has just opened the file is told the version that he is going to read.
+ * TRUE: `st` is for who asked alone, and the kernel keeps its own size (fs/file/page_cache.h). */
+static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct stat *st) {
+  QfsRecord *shown = inode->record;
+  const QfsHandle *reader = NULL;
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (has_emptied(handle) || (handle->truncates && qfs_thread_is_beside(handle->thread, thread)))
+      return FALSE; /* who empties the file sees that */
+    if (begins_to_read(handle, thread))
+      reader = handle;
+  }
+  if (reader != NULL && !qfs_meeting_whole_locked(inode, &shown))
+    shown = reader->pin;
+  if (shown == NULL || inode->record == NULL ||
+      (shown == inode->record && !qfs_inode_is_truncated_locked(inode)))
+    return FALSE;
+  qfs_inode_set_version(&shown->attr, st);
+  return TRUE;
+}
+
+/* Answers GETATTR with the last attributes known; lock held, released. */
+static void reply_shown_unlock(QfsCall *call, int otherwise) {
+  QfsFs *fs = call->fs;
+  struct stat st;
+  const gboolean ok = qfs_inode_attr_locked(fs, call->inode, &st);
+  const double timeout = fs->is_shared ? qfs_coherence_attr_timeout_locked(fs, call->inode)
+                                       : qfs_inode_attr_timeout_locked(fs, call->inode);
+  if (fs->is_shared)
+    qfs_walks_note_answer_locked(call);
+  const gboolean other = ok && shows_other_locked(call->inode, call->thread, &st);
+  g_mutex_unlock(&fs->lock);
+  if (other)
+    qfs_notify_void_attr(fs->notify, call->inode->ino);
+  if (ok)
+    reply_attr(call, &st, timeout);
+  else
+    qfs_call_reply_errno(call, otherwise);
+}
+
+/* The last attributes known; lock held, released. */
+static void reply_known_unlock(QfsCall *call, int otherwise) {
+  struct stat st;
+  gboolean ok = qfs_inode_attr_locked(call->fs, call->inode, &st);
+  double timeout = qfs_inode_attr_timeout_locked(call->fs, call->inode);
+  g_mutex_unlock(&call->fs->lock);
+  if (ok)
+    reply_attr(call, &st, timeout);
+  else
+    qfs_call_reply_errno(call, otherwise);
+}
+
+static void getattr_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  g_mutex_lock(&fs->lock);
+  if (request->status == QFS_OK)
+    qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
+  qfs_inode_trim_locked(inode);
+  gboolean lost = request->status == QFS_NOT_FOUND && inode->mutations == 0 && !inode->pending;
+  if (lost && inode != fs->root && inode->named && call->generation == fs->generation)
+    qfs_inode_unname_locked(fs, inode, NULL);
+  if (qfs_pages_call_waits_locked(call, inode)) {
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (waits_for_truncation_locked(call)) {
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  /* The root's attributes do not depend on a node being up. */
+  if (request->status == QFS_OK || request->status == QFS_NOT_FOUND || inode == fs->root) {
+    reply_shown_unlock(call, ENOENT);
+    return;
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_call_reply_status(call, "getattr", request->status);
+}
+
+static void run_getattr(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  g_mutex_lock(&fs->lock);
+  if (qfs_pages_call_waits_locked(call, inode)) {
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (inode->blocked > 0) {
+    qfs_call_park_locked(call, inode, 0);
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (waits_for_truncation_locked(call)) {
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (inode->control || inode->pending || !inode->named || inode->known >= QFS_KNOWN_ATTRS) {
+    reply_shown_unlock(call, ESTALE);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+  g_mutex_unlock(&fs->lock);
+  qfs_call_submit(call, request, getattr_done);
+}
+
+static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  QfsFs *fs = fuse_req_userdata(req);
+  struct stat st;
+  double timeout;
+  g_mutex_lock(&fs->lock);
+  QfsInode *inode = qfs_inode_get_locked(fs, ino);
+  if (inode != NULL && inode->blocked == 0 && inode->dropping == 0 &&
+      inode->known >= QFS_KNOWN_ATTRS &&
+      (timeout = qfs_inode_attr_timeout_locked(fs, inode)) != 0 &&
+      qfs_inode_attr_locked(fs, inode, &st)) {
+    /* the usual case, without a call */
+    qfs_inode_unref_locked(fs, inode);
+    g_mutex_unlock(&fs->lock);
+    fuse_reply_attr(req, &st, timeout);
+    return;
+  }
+  g_mutex_unlock(&fs->lock);
+  QfsCall *call = qfs_call_new(req, run_getattr);
+  call->inode = inode;
+  call->has_handle = fi != NULL;
+  if (inode == NULL)
+    qfs_call_reply_errno(call, ESTALE);
+  else if (inode->replica)
+    qfs_keys_getattr(call);
+  else
+    qfs_coherence_run(call);
+}
+
+/* --- setattr --- */
+
+#define TICK_NS 1000000
+
+static void setattr_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  GSList *pins = NULL;
+  g_mutex_lock(&fs->lock);
+  if (call->blocks)
+    inode->blocked--;
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
+  if (request->status == QFS_OK) {
+    if ((request->mask & QFS_ATTR_MTIME) && inode->times_ns <= request->attr.ctime_ns)
+      inode->times_ns = 0; /* a directory's remembered times give way */
+    if (request->mask & QFS_ATTR_ATIME)
+      inode->atime_ns = 0;
+    if (request->mask & QFS_ATTR_SIZE)
+      pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL);
+  }
+  GSList *woken = qfs_inode_wake_locked(inode);
+  if (request->status == QFS_OK)
+    reply_known_unlock(call, ESTALE);
+  else
+    g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  qfs_calls_run(woken);
+  if (qfs_inode_xattrs_outran(request))
+    qfs_call_run(call);
+  else if (request->status != QFS_OK)
+    qfs_call_reply_status(call, "setattr", request->status);
+}
+
+static void run_setattr(QfsCall *call);
+
+static void setattr_got(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "setattr", request->status);
+    return;
+  }
+  g_mutex_lock(&fs->lock);
+  qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
+  qfs_inode_trim_locked(call->inode);
+  g_mutex_unlock(&fs->lock);
+  run_setattr(call);
+}
+
+/* The kernel leaves set-id bits to the daemon (fs/fuse/transport.h), which makes a chmod of them. A SETATTR
+ * that sets nothing comes before a write, or is a chown(-1, -1), which anybody may call. */
+static void drop_setid_locked(QfsCall *call) {
+  const QfsInode *inode = call->inode;
+  if (!call->drops_setid || inode->record == NULL)
+    return;
+  const QfsAttr *attr = &inode->record->attr;
+  const guint32 bits = qfs_setid_bits(attr->mode);
+  const gboolean is_entitled = (call->mask & ~(guint)QFS_ATTR_MODE) != QFS_ATTR_CTIME ||
+                               call->uid == 0 || call->uid == attr->uid ||
+                               qfs_inode_has_writer_locked(inode);
+  call->mask =
+      bits != 0 && is_entitled ? call->mask | QFS_ATTR_MODE : call->mask & ~(guint)QFS_ATTR_MODE;
+  call->attr.mode = attr->mode & 07777 & ~bits;
+}
+
+/* A change of the mode builds on the record, for its access list and its set-id bits. Lock held;
+ * TRUE: released. */
+static gboolean get_record_first_unlock(QfsCall *call) {
+  QfsInode *inode = call->inode;
+  if (((call->mask & QFS_ATTR_MODE) == 0 && !call->drops_setid) || !inode->named ||
+      inode->pending || inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= 16)
+    return FALSE;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+  g_mutex_unlock(&call->fs->lock);
+  qfs_call_submit(call, request, setattr_got);
+  return TRUE;
+}
+
+/* The extended attributes when `call` is a chmod of a file with an access list; else NULL: they
+ * stay. */
+static GBytes *acl_after_locked(const QfsCall *call) {
+  const QfsRecord *record = call->inode->record;
+  return (call->mask & QFS_ATTR_MODE) && record != NULL
+             ? qfs_acl_chmod(record->xattrs, call->attr.mode)
+             : NULL;
+}
+
+/* The size is that of an emptied file. And who empties a file and gives it a time, as cp -p does,
+ * is to find that time afterwards. */
+static gboolean comes_after_truncation_locked(const QfsCall *call) {
+  const GList *l = call->inode->handles.head;
+  for (; l != NULL && (call->mask & (QFS_ATTR_SIZE | QFS_ATTR_MTIME)) == QFS_ATTR_MTIME;
+       l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->truncates && handle->owes && qfs_thread_is_beside(handle->thread, call->thread))
+      return TRUE;
+  }
+  return (call->mask & QFS_ATTR_SIZE) != 0;
+}
+
+/* tar gives each file that it writes the owner that it has. Such a chown changes the ctime alone, and not even that
+ * within one tick of the last change: other filesystems' clocks tick, too. */
+static gboolean changes_nothing_locked(const QfsCall *call) {
+  const QfsInode *inode = call->inode;
+  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_shared ||
+      inode->known == QFS_KNOWN_NOTHING || inode->record == NULL || inode->mutations > 0 ||
+      !qfs_inode_has_direct_writer_locked(inode))
+    return FALSE;
+  const QfsAttr *attr = &inode->record->attr;
+  return attr->uid == call->attr.uid && attr->gid == call->attr.gid &&
+         attr->ctime_ns <= call->attr.ctime_ns && attr->ctime_ns > call->attr.ctime_ns - TICK_NS;
+}
+
+static void run_setattr(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  g_mutex_lock(&fs->lock);
+  if (qfs_call_settle_first_unlock(call, inode,
+                                   comes_after_truncation_locked(call) ? QFS_PUBLISH_ALL
+                                                                       : QFS_PUBLISH_CREATION))
+    return;
+  if (get_record_first_unlock(call))
+    return;
+  drop_setid_locked(call);
+  if (inode->key == NULL) {
+    g_autoptr(GBytes) xattrs = acl_after_locked(call);
+    if (qfs_former_change_locked(inode, call->mask, &call->attr, xattrs)) {
+      reply_known_unlock(call, ESTALE);
+      return;
+    }
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, ESTALE);
+    return;
+  }
+  if ((call->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
+    qfs_call_park_locked(call, inode, 0);
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (changes_nothing_locked(call)) {
+    reply_known_unlock(call, ESTALE);
+    return;
+  }
+  QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
+  request->mask = call->mask;
+  request->attr = call->attr;
+  request->data = acl_after_locked(call);
+  if (call->mask & QFS_ATTR_SIZE)
+    qfs_pages_cut_begins_locked(call, call->attr.size);
+  if ((call->mask & QFS_ATTR_SIZE) && fs->is_shared && call->uid != 0)
+    request->flags |= QFS_SETATTR_DROP_SETID; /* the kernel may not know that there are some */
+  if (call->mask & QFS_ATTR_MODE)
+    qfs_inode_guard_xattrs_locked(fs, inode, request);
+  call->blocks = request->data != NULL;
+  if (call->blocks) {
+    request->mask |= QFS_ATTR_XATTRS;
+    inode->blocked++;
+  }
+  qfs_call_submit_mutation_unlock(call, inode, request, setattr_done);
+}
+
+/* Records hold the years 1677 to 2262; what is beyond becomes the nearest that they can. */
+static gint64 to_ns(struct timespec time) {
+  static const gint64 max_s = G_MAXINT64 / G_GINT64_CONSTANT(1000000000);
+  if (time.tv_sec >= max_s || time.tv_sec < -max_s)
+    return time.tv_sec > 0 ? max_s * G_GINT64_CONSTANT(1000000000)
+                           : -max_s * G_GINT64_CONSTANT(1000000000);
+  return (gint64)time.tv_sec * G_GINT64_CONSTANT(1000000000) + time.tv_nsec;
+}
+
+static void translate(QfsCall *call, const struct stat *st, int to_set) {
+  gint64 now = qfs_fs_now_ns();
+  guint mask = QFS_ATTR_CTIME;
+  QfsAttr *attr = &call->attr;
+  attr->ctime_ns = now;
+  if (to_set & FUSE_SET_ATTR_MODE) {
+    mask |= QFS_ATTR_MODE;
+    attr->mode = st->st_mode & 07777;
+  }
+  if (to_set & FUSE_SET_ATTR_UID) {
+    mask |= QFS_ATTR_UID;
+    attr->uid = st->st_uid;
+  }
+  if (to_set & FUSE_SET_ATTR_GID) {
+    mask |= QFS_ATTR_GID;
+    attr->gid = st->st_gid;
+  }
+  if (to_set & FUSE_SET_ATTR_SIZE) {
+    mask |= QFS_ATTR_SIZE | QFS_ATTR_MTIME;
+    attr->size = (guint64)st->st_size;
+    attr->mtime_ns = now;
+  }
+  if (to_set & (FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_ATIME_NOW)) {
+    mask |= QFS_ATTR_ATIME;
+    attr->atime_ns = to_set & FUSE_SET_ATTR_ATIME_NOW ? now : to_ns(st->st_atim);
+  }
+  if (to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) {
+    mask |= QFS_ATTR_MTIME;
+    attr->mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW ? now : to_ns(st->st_mtim);
+  }
+  call->mask = mask;
+  call->drops_setid = !call->fs->is_shared && call->inode->mode != S_IFDIR &&
+                      !(mask & QFS_ATTR_MODE) &&
+                      (mask == QFS_ATTR_CTIME || (to_set & FUSE_SET_ATTR_KILL_SUID));
+}
+
+static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
+                       struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new(req, run_setattr);
+  QfsFs *fs = call->fs;
+  call->inode = qfs_inode_get(fs, ino);
+  if (call->inode == NULL) {
+    qfs_call_reply_errno(call, ESTALE);
+  } else if (call->inode->replica) {
+    qfs_call_reply_errno(call, EROFS);
+  } else if (call->inode->control) {
+    /* `echo down > state` truncates first; nothing else can be changed. */
+    if ((to_set & ~(FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_MTIME_NOW | FUSE_SET_ATTR_ATIME_NOW |
+                    FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_CTIME)) != 0) {
+      qfs_call_reply_errno(call, EPERM);
+      return;
+    }
+    g_mutex_lock(&fs->lock);
+    reply_known_unlock(call, ENOENT);
+  } else if ((to_set & FUSE_SET_ATTR_SIZE) && (guint64)st->st_size > QFS_VALUE_MAX) {
+    qfs_call_reply_errno(call, EFBIG);
+  } else {
+    translate(call, st, to_set);
+    qfs_call_start_change(call, run_setattr);
+  }
+}
+
+/* --- readlink --- */
+
+static void reply_target(QfsCall *call, const QfsRecord *record) {
+  gsize len;
+  const char *bytes = g_bytes_get_data(record->tail, &len);
+  char *target = g_strndup(bytes != NULL ? bytes : "", len);
+  if (qfs_call_claim(call)) {
+    fuse_reply_readlink(call->req, target);
+    qfs_call_end(call);
+  } else {
+    qfs_call_end_late(call);
+  }
+  g_free(target);
+}
+
+static void readlink_done(QfsCall *call, QfsRequest *request) {
+  if (request->status == QFS_OK && request->record->kind == QFS_KIND_SYMLINK)
+    reply_target(call, request->record);
+  else if (request->status == QFS_OK)
+    qfs_call_reply_errno(call, EINVAL);
+  else
+    qfs_call_reply_status(call, "readlink", request->status);
+}
+
+static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
+  QfsCall *call = qfs_call_new(req, NULL);
+  QfsFs *fs = call->fs;
+  call->inode = qfs_inode_get(fs, ino);
+  if (call->inode == NULL || (call->inode->control && !call->inode->replica)) {
+    qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : EINVAL);
+    return;
+  }
+  g_mutex_lock(&fs->lock);
+  QfsInode *inode = call->inode;
+  QfsRecord *record = NULL;
+  QfsRequest *request = NULL;
+  qfs_atime_note_locked(fs, inode, 0);
+  if (inode->record != NULL &&
+      (inode->known != QFS_KNOWN_NOTHING || inode->key == NULL || inode->replica))
+    record = qfs_record_ref(inode->record); /* a listing's symlink has its target */
+  else if (inode->key != NULL)
+    request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+  g_mutex_unlock(&fs->lock);
+  if (record != NULL)
+    reply_target(call, record);
+  else if (request != NULL)
+    qfs_call_submit(call, request, readlink_done);
+  else
+    qfs_call_reply_errno(call, ESTALE);
+  qfs_record_unref(record);
+}
+
+/* --- statfs --- */
+
+#define ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
+#define ETCD_FILE_BYTES 1024                       /* about what a small file takes there */
+#define BUCKET_BYTES (G_GUINT64_CONSTANT(1) << 50) /* an object store tells no size */
+
+/* A disk that nodes share counts once. What is left holds every value K times. What is kept for
+ * root is neither used nor available, as on the disk itself. */
+static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
+  guint64 total = 0, available = 0, reserved = 0, records = 0;
+  for (guint i = 0; i < status->nodes; i++) {
+    const QfsReplicaStats *stats = &status->node[i].replica;
+    records = MAX(records, stats->records);
+    gboolean counted = stats->disk_total == 0;
+    for (guint j = 0; j < i && !counted; j++)
+      counted = status->node[j].replica.disk == stats->disk;
+    if (counted)
+      continue;
+    total += stats->disk_total;
+    available += stats->disk_free;
+    reserved += stats->disk_reserved;
+  }
+  guint replicas = MAX(status->replicas, 1);
+  /* Automatic moments give way when their room is needed. */
+  available = MIN(available + status->history_room * replicas, total - MIN(total, reserved));
+  st->f_bsize = st->f_frsize = 4096;
+  st->f_blocks = MAX(total / replicas / st->f_frsize, 1);
+  st->f_bavail = available / replicas / st->f_frsize;
+  st->f_bfree = (available + reserved) / replicas / st->f_frsize;
+  /* Values are rows, not files: what bounds their number is space. */
+  st->f_ffree = st->f_favail = MAX(st->f_bavail, 1);
+  st->f_files = st->f_ffree + records + 1;
+  st->f_namemax = QFS_NAME_MAX;
+}
+
+/* etcd's quota bounds the number of files, and without an object store their bytes, too. */
+static void sum_shared(const QfsSharedStatus *status, gboolean has_bucket, struct statvfs *st) {
+  const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : ETCD_QUOTA_DEFAULT;
+  const guint64 left = status->is_full ? 0 : quota - MIN(quota, status->db_used_bytes);
+  const guint64 bucket = has_bucket && !status->is_full ? BUCKET_BYTES : 0;
+  st->f_bsize = st->f_frsize = 4096;
+  st->f_blocks = (quota + bucket) / st->f_frsize;
+  st->f_bfree = st->f_bavail = (left + bucket) / st->f_frsize;
+  st->f_files = quota / ETCD_FILE_BYTES;
+  st->f_ffree = st->f_favail = left / ETCD_FILE_BYTES;
+  st->f_namemax = QFS_NAME_MAX;
+}
+
+/* With -o size= the store is as large as that, unless the disks are smaller. */
+static void apply_limit(guint64 size_max, guint64 used, struct statvfs *st) {
+  if (size_max == 0)
+    return;
+  const guint64 left = (size_max - MIN(size_max, used)) / st->f_frsize;
+  if (size_max / st->f_frsize < st->f_blocks) {
+    st->f_blocks = MAX(size_max / st->f_frsize, 1);
+    st->f_bfree = left; /* what others use of the disks is not used of the store */
+  }
+  st->f_bavail = MIN(st->f_bavail, left);
+}
+
+static void op_statfs(fuse_req_t req, fuse_ino_t ino) {
+  QfsFs *fs = fuse_req_userdata(req);
+  QfsEngineStatus *status = qfs_engine_status(fs->engine);
+  struct statvfs st = {0};
+  if (status->shared != NULL)
+    sum_shared(status->shared, fs->engine->config.etcd.chunks != NULL, &st);
+  else
+    sum_disks(status, &st);
+  apply_limit(fs->engine->config.size_max, status->value_bytes, &st);
+  qfs_engine_status_free(status);
+  fuse_reply_statfs(req, &st);
+}
+
+void qfs_ops_attr_init(struct fuse_lowlevel_ops *ops) {
+  ops->lookup = op_lookup;
+  ops->forget = op_forget;
+  ops->forget_multi = op_forget_multi;
+  ops->getattr = op_getattr;
+  ops->setattr = op_setattr;
+  ops->readlink = op_readlink;
+  ops->statfs = op_statfs;
+}

@@ -1,0 +1,135 @@
+/* control.c - see control.h. */
+#include "fs/ops/control.h"
+#include "fs/fuse/notify.h"
+#include "fs/history/history.h"
+
+#include <poll.h>
+#include <string.h>
+
+gboolean qfs_control_owns_child(const QfsInode *dir, const char *name) {
+  return dir->control || (dir->ino == FUSE_ROOT_ID && strcmp(name, QFS_CONTROL_NAME) == 0);
+}
+
+const char *qfs_control_path(const QfsInode *inode) {
+  const char *path = inode->key + strlen(QFS_CONTROL_NAME);
+  return *path == '/' ? path + 1 : path;
+}
+
+void qfs_control_lookup(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *dir = call->dir;
+  struct fuse_entry_param entry;
+  if (dir->control && *qfs_control_path(dir) == '\0' &&
+      qfs_past_top_entry(fs, call->name, &entry)) {
+    if (qfs_call_claim(call))
+      fuse_reply_entry(call->req, &entry);
+    qfs_call_end(call);
+    return;
+  }
+  char *key =
+      dir->control ? g_strconcat(dir->key, "/", call->name, NULL) : g_strdup(QFS_CONTROL_NAME);
+  const char *path = key + strlen(QFS_CONTROL_NAME);
+  guint node;
+  const char *rest;
+  if (*path == '/' && qfs_control_parse_key(fs->control, path + 1, &node, &rest) && *rest != '\0') {
+    qfs_keys_lookup(call, key);
+    g_free(key);
+    return;
+  }
+  mode_t mode = qfs_control_mode(fs->control, *path == '/' ? path + 1 : path);
+  if (mode != 0) {
+    g_mutex_lock(&fs->lock);
+    QfsInode *inode = qfs_inode_new_control_locked(fs, key, mode);
+    qfs_inode_entry_locked(fs, inode, &entry);
+    qfs_inode_unref_locked(fs, inode);
+    g_mutex_unlock(&fs->lock);
+  }
+  g_free(key);
+  if (mode == 0)
+    qfs_call_reply_errno(call, ENOENT); /* not cacheable */
+  else
+    qfs_reply_entry(call, &entry);
+}
+
+/* The caller's supplementary groups, which only /proc tells. FALSE: it does not. */
+static gboolean find_groups(const QfsCall *call, QfsCaller *caller) {
+  int count = fuse_req_getgroups(call->req, 0, NULL);
+  while (count > 0) {
+    caller->groups = g_renew(gid_t, caller->groups, count);
+    const int found = fuse_req_getgroups(call->req, count, caller->groups);
+    caller->n_groups = (guint)MAX(found, 0);
+    if (found <= count)
+      return found >= 0;
+    count = found;
+  }
+  return count == 0;
+}
+
+void qfs_control_open_call(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  const char *path = qfs_control_path(call->inode);
+  int error = 0;
+  QfsCaller caller = {.uid = call->uid, .gid = call->gid};
+  QfsControlFile *file = NULL;
+  if (caller.uid == 0 || !qfs_control_asks_groups(path) || find_groups(call, &caller))
+    file = qfs_control_open(fs->control, path, call->fi.flags, &caller, &error);
+  else
+    error = EACCES;
+  g_free(caller.groups);
+  if (file == NULL) {
+    qfs_call_reply_errno(call, error);
+    return;
+  }
+  g_mutex_lock(&fs->lock);
+  QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, QFS_HANDLE_CONTROL, call->fi.flags);
+  handle->control = file;
+  g_mutex_unlock(&fs->lock);
+  call->fi.direct_io = 1;
+  call->fi.nonseekable = qfs_control_is_stream(file);
+  qfs_reply_open(call, handle);
+}
+
+static void read_done(int error, GBytes *data, gpointer user_data) {
+  QfsCall *call = user_data;
+  call->data = data;
+  if (error != 0)
+    qfs_call_reply_errno(call, error);
+  else
+    qfs_call_reply_data(call);
+}
+
+void qfs_control_read_now(QfsCall *call) {
+  qfs_control_read(call->handle->control, (off_t)call->offset, call->size, read_done, call);
+}
+
+void qfs_control_read_call(QfsCall *call) {
+  if (!qfs_rpc_read_call(call) && !qfs_copy_read_call(call))
+    qfs_control_read_now(call);
+}
+
+/* Files other than control files are always ready, as everywhere. */
+void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle, struct fuse_pollhandle *ph) {
+  unsigned ready = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
+  if (handle->kind != QFS_HANDLE_CONTROL && ph != NULL)
+    fuse_pollhandle_destroy(ph);
+  else if (handle->kind == QFS_HANDLE_CONTROL && !qfs_control_poll(handle->control, ph))
+    ready = POLLOUT | POLLWRNORM;
+  fuse_reply_poll(req, ready);
+}
+
+static void write_done(int error, gsize written, gpointer user_data) {
+  QfsCall *call = user_data;
+  if (error != 0) {
+    qfs_call_reply_errno(call, error);
+  } else if (qfs_call_claim(call)) {
+    fuse_reply_write(call->req, written);
+    qfs_call_end(call);
+  } else {
+    qfs_call_end_late(call);
+  }
+}
+
+void qfs_control_write_call(QfsCall *call) {
+  qfs_control_write(call->handle->control, (off_t)call->offset, g_steal_pointer(&call->data),
+                    write_done, call);
+}

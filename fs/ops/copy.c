@@ -1,0 +1,68 @@
+/* copy.c - what the mount does before a request of `quorumfs copy` (fs/control/copy.h). */
+#include "fs/control/copy.h"
+#include "fs/ops/control.h"
+
+static QfsInode *find_storing_locked(QfsFs *fs) {
+  GHashTableIter iter;
+  gpointer dir;
+  g_hash_table_iter_init(&iter, fs->by_number);
+  while (g_hash_table_iter_next(&iter, NULL, &dir))
+    if (((QfsInode *)dir)->times_storing)
+      return dir;
+  return NULL;
+}
+
+/* Times of directories are in memory for up to a second, and a copy sees stored records only. They
+ * are stored in two rounds: the first skips a directory whose earlier times are on their way. */
+static void run_begin(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  qfs_inode_unref_locked(fs, g_steal_pointer(&call->dir));
+  QfsInode *dir = call->waited ? NULL : find_storing_locked(fs);
+  if (dir != NULL) {
+    call->dir = qfs_inode_ref_locked(dir);
+    qfs_call_park_locked(call, dir, (gint64)fs->engine->config.timeout_ms * 1000);
+  }
+  g_mutex_unlock(&fs->lock);
+  if (dir != NULL)
+    return;
+  if (call->attempts++ < 2) {
+    qfs_fs_store_dir_times(fs);
+    run_begin(call);
+  } else {
+    qfs_control_read_now(call);
+  }
+}
+
+gboolean qfs_copy_read_call(QfsCall *call) {
+  ControlCopy *copy = qfs_control_copy_of(call->handle->control);
+  g_autofree char *key = NULL;
+  QfsCopyVerb verb;
+  if (copy == NULL || !control_copy_peek(copy, &verb, &key))
+    return FALSE;
+  if (verb == QFS_COPY_BEGIN) {
+    call->run = run_begin;
+    run_begin(call);
+  } else if (verb == QFS_COPY_IMPORT || verb == QFS_COPY_LINK) {
+    qfs_rpc_change_call(call, QFS_OPERATION_PUT, g_steal_pointer(&key));
+  } else {
+    qfs_control_read_now(call);
+  }
+  return TRUE;
+}
+
+gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command, const void *in,
+                        gsize in_len) {
+  if (command != QFS_IOCTL_COPY_ASK || handle->kind != QFS_HANDLE_CONTROL)
+    return FALSE;
+  ControlCopy *copy = qfs_control_copy_of(handle->control);
+  const QfsCopyAsk *ask = in;
+  const int error = copy != NULL && in_len == sizeof *ask && ask->len <= sizeof ask->bytes
+                        ? control_copy_write(copy, ask->bytes, ask->len)
+                        : EINVAL;
+  if (error != 0)
+    fuse_reply_err(req, error);
+  else
+    fuse_reply_ioctl(req, 0, NULL, 0);
+  return TRUE;
+}

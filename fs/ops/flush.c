@@ -1,0 +1,82 @@
+/* flush.c - close(2) on a shared store.
+ *
+ * RELEASE comes after close(2) has returned, which is too late for other hosts. So FLUSH publishes
+ * what the handle owes (`: > f`), and releases locks. But each close(2) of a duplicate sends one,
+ * and a shell closes a duplicate before `echo x > f` writes. Publishing then would show an empty
+ * file. /proc tells whether the process has another descriptor of this very open.
+ */
+#include "fs/ops/lock.h"
+
+#include <fcntl.h>
+#include <string.h>
+
+typedef enum { WRITER_NONE, WRITER_FOUND, WRITER_UNKNOWN } Writer;
+
+/* A duplicate has the file and the flags of the handle, and is at offset 0: nothing was written.
+ * Numbers of files are small, so other filesystems have them, too. */
+static Writer look_at_descriptor(const QfsCall *call, pid_t thread, const char *descriptor,
+                                 guint64 number) {
+  g_autofree char *path = g_strdup_printf("/proc/%d/fdinfo/%s", (int)thread, descriptor);
+  g_autofree char *link = g_strdup_printf("/proc/%d/fd/%s", (int)thread, descriptor);
+  g_autofree char *info = NULL;
+  if (!g_file_get_contents(path, &info, NULL, NULL))
+    return WRITER_NONE; /* closed meanwhile */
+  const char *flags = strstr(info, "\nflags:"), *ino = strstr(info, "\nino:");
+  if (flags == NULL || ino == NULL)
+    return WRITER_UNKNOWN; /* before Linux 5.14 */
+  const int other_flags = (int)g_ascii_strtoull(strchr(flags, ':') + 1, NULL, 8);
+  return g_ascii_strtoull(strchr(ino, ':') + 1, NULL, 10) == number &&
+                 ((other_flags ^ call->handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
+                 g_str_has_prefix(info, "pos:\t0\n") && qfs_is_on_device(link, call->fs->own.minor)
+             ? WRITER_FOUND
+             : WRITER_NONE;
+}
+
+static Writer find_writer(const QfsCall *call, pid_t thread, guint64 number) {
+  g_autofree char *path = g_strdup_printf("/proc/%d/fdinfo", (int)thread);
+  g_autoptr(GDir) dir = g_dir_open(path, 0, NULL);
+  Writer writer = dir != NULL ? WRITER_NONE : WRITER_UNKNOWN;
+  for (const char *name; writer == WRITER_NONE && (name = g_dir_read_name(dir)) != NULL;)
+    writer = look_at_descriptor(call, thread, name, number);
+  return writer;
+}
+
+static gboolean owes(const QfsHandle *handle) {
+  return handle->owes && !handle->failed && !handle->first_write;
+}
+
+/* Where /proc does not tell, the first FLUSH is taken for that of a duplicate. */
+static gboolean is_to_publish(QfsCall *call) {
+  QfsHandle *handle = call->handle;
+  g_mutex_lock(&call->fs->lock);
+  const gboolean is_owed = owes(handle), is_first = handle->flushes++ == 0;
+  const guint64 number = call->inode->st_ino;
+  const pid_t opener = handle->thread;
+  g_mutex_unlock(&call->fs->lock);
+  if (!is_owed || (opener != call->thread && find_writer(call, opener, number) == WRITER_FOUND))
+    return FALSE;
+  const Writer writer = find_writer(call, call->thread, number);
+  return writer == WRITER_NONE || (writer == WRITER_UNKNOWN && !is_first);
+}
+
+static void run_publish(QfsCall *call) {
+  g_mutex_lock(&call->fs->lock);
+  if (call->failure != QFS_OK)
+    call->handle->failed = TRUE; /* close(2) reports it, so RELEASE must not try again */
+  if (owes(call->handle) && qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
+    return;
+  g_mutex_unlock(&call->fs->lock);
+  qfs_locks_flush(call);
+}
+
+static void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new_on_handle(req, run_publish, fi);
+  if (is_to_publish(call))
+    run_publish(call);
+  else
+    qfs_locks_flush(call);
+}
+
+void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops) {
+  ops->flush = op_flush;
+}

@@ -1,0 +1,202 @@
+/* lock.c - see lock.h. */
+#include "fs/ops/lock.h"
+#include "fs/file/page_cache.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+
+#define LAST_BYTE ((guint64)G_MAXINT64)
+
+/* An element of fs->lock_owners. */
+typedef struct {
+  guint64 number, owner;
+  gboolean is_flock;
+  const QfsHandle *handle; /* through which it locked last; only compared */
+} Owner;
+
+/* --- owners --- */
+
+static GList *find_owner_locked(const QfsCall *call) {
+  for (GList *l = call->fs->lock_owners.head; l != NULL; l = l->next) {
+    const Owner *owner = l->data;
+    if (owner->number == call->inode->st_ino && owner->owner == call->fi.lock_owner &&
+        owner->is_flock == call->lock.is_flock)
+      return l;
+  }
+  return NULL;
+}
+
+static void remember_owner_locked(const QfsCall *call) {
+  const GList *known = find_owner_locked(call);
+  Owner *owner = known != NULL ? known->data : g_new(Owner, 1);
+  *owner = (Owner){call->inode->st_ino, call->fi.lock_owner, call->lock.is_flock, call->handle};
+  if (known == NULL)
+    g_queue_push_head(&call->fs->lock_owners, owner);
+  call->inode->shared.was_locked = TRUE;
+}
+
+static QfsRequest *release_request(const Owner *owner) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
+  request->number = owner->number;
+  request->lock = (QfsLock){.is_flock = owner->is_flock, .owner = owner->owner, .last = LAST_BYTE};
+  return request;
+}
+
+/* Returns the request that releases its locks. */
+static QfsRequest *forget_owner_locked(QfsFs *fs, GList *link) {
+  g_autofree Owner *owner = link->data;
+  g_queue_delete_link(&fs->lock_owners, link);
+  return release_request(owner);
+}
+
+/* --- closing: a release takes effect in the end, even if its request fails --- */
+
+static void flushed(QfsCall *call, QfsRequest *request) {
+  qfs_call_reply_status(call, "close", call->failure);
+}
+
+void qfs_locks_flush(QfsCall *call) {
+  g_mutex_lock(&call->fs->lock);
+  GList *link = find_owner_locked(call);
+  QfsRequest *request = link != NULL ? forget_owner_locked(call->fs, link) : NULL;
+  g_mutex_unlock(&call->fs->lock);
+  if (request != NULL)
+    qfs_call_submit(call, request, flushed);
+  else
+    flushed(call, NULL);
+}
+
+static void released(QfsRequest *request, gpointer fs) {
+  qfs_fs_request_end(fs, request);
+}
+
+void qfs_locks_release(QfsFs *fs, const QfsHandle *handle) {
+  g_autoptr(GSList) requests = NULL;
+  g_mutex_lock(&fs->lock);
+  for (GList *l = fs->lock_owners.head, *next; l != NULL; l = next) {
+    next = l->next;
+    if (((const Owner *)l->data)->handle == handle)
+      requests = g_slist_prepend(requests, forget_owner_locked(fs, l));
+  }
+  g_mutex_unlock(&fs->lock);
+  for (const GSList *l = requests; l != NULL; l = l->next) {
+    QfsRequest *request = l->data;
+    request->done = released;
+    request->user_data = fs;
+    qfs_fs_submit(fs, request);
+  }
+}
+
+/* --- locking: call->flags are QFS_LOCK_* as the caller wants them --- */
+
+static void tested(QfsCall *call, QfsRequest *request) {
+  const QfsLock *other = &request->lock;
+  struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+  if (request->status == QFS_BUSY) {
+    lock.l_type = other->mode == QFS_LOCK_SHARED ? F_RDLCK : F_WRLCK;
+    lock.l_start = (off_t)other->first;
+    lock.l_len = other->last >= LAST_BYTE ? 0 : (off_t)(other->last - other->first + 1);
+    lock.l_pid = (pid_t)other->pid;
+  } else if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "lock", request->status);
+    return;
+  }
+  if (qfs_call_claim(call))
+    fuse_reply_lock(call->req, &lock);
+  qfs_call_end(call);
+}
+
+/* A mapping of the file shows what the former holder wrote. */
+static void run_granted(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  const gboolean waits = qfs_pages_call_waits_locked(call, call->inode);
+  g_mutex_unlock(&fs->lock);
+  if (!waits)
+    qfs_call_reply_errno(call, 0);
+}
+
+static void wait_on(QfsCall *call) {
+  if (!(call->flags & QFS_LOCK_WAIT))
+    qfs_call_reply_errno(call, EAGAIN);
+  else if (g_atomic_int_get(&call->is_interrupted) || g_atomic_int_get(&call->answered))
+    qfs_call_reply_errno(call, EINTR);
+  else
+    qfs_call_run(call);
+}
+
+static void locked(QfsCall *call, QfsRequest *request) {
+  g_mutex_lock(&call->fs->lock);
+  if (request->status != QFS_BUSY && call->lock.mode != QFS_LOCK_NONE)
+    remember_owner_locked(call); /* also if the outcome is unknown */
+  g_mutex_unlock(&call->fs->lock);
+  if (request->status == QFS_OK) {
+    call->run = run_granted;
+    run_granted(call);
+  } else if (request->status != QFS_BUSY) {
+    qfs_call_reply_status(call, "lock", request->status);
+  } else {
+    wait_on(call);
+  }
+}
+
+static void run_lock(QfsCall *call) {
+  g_mutex_lock(&call->fs->lock);
+  /* Until a created file is stored, another host may make it with another number. */
+  if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_CREATION))
+    return;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
+  request->number = call->inode->st_ino;
+  g_mutex_unlock(&call->fs->lock);
+  request->lock = call->lock;
+  /* close(2) returns before its RELEASE ends a lock of flock(2): even LOCK_NB waits a moment. */
+  request->flags = call->flags | (call->lock.is_flock ? QFS_LOCK_WAIT : 0);
+  qfs_call_submit(call, request, call->flags & QFS_LOCK_TEST ? tested : locked);
+}
+
+static void start(fuse_req_t req, const struct fuse_file_info *fi, QfsLock lock, guint flags) {
+  QfsCall *call = qfs_call_new_on_handle(req, run_lock, fi);
+  call->lock = lock;
+  call->lock.owner = fi->lock_owner;
+  call->flags = flags;
+  if (call->inode->control)
+    qfs_call_reply_errno(call, ENOLCK);
+  else
+    run_lock(call);
+}
+
+static QfsLock lock_of(const struct flock *lock) {
+  const guint64 first = (guint64)lock->l_start;
+  return (QfsLock){.mode = lock->l_type == F_RDLCK   ? QFS_LOCK_SHARED
+                           : lock->l_type == F_WRLCK ? QFS_LOCK_EXCLUSIVE
+                                                     : QFS_LOCK_NONE,
+                   .first = first,
+                   .last = lock->l_len == 0 ? LAST_BYTE : first + (guint64)lock->l_len - 1,
+                   .pid = (guint32)lock->l_pid};
+}
+
+static void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+                     struct flock *lock) {
+  start(req, fi, lock_of(lock), QFS_LOCK_TEST);
+}
+
+static void op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock,
+                     int waits) {
+  start(req, fi, lock_of(lock), waits ? QFS_LOCK_WAIT : 0);
+}
+
+static void op_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int operation) {
+  const QfsLock lock = {.mode = operation & LOCK_SH   ? QFS_LOCK_SHARED
+                                : operation & LOCK_EX ? QFS_LOCK_EXCLUSIVE
+                                                      : QFS_LOCK_NONE,
+                        .is_flock = TRUE,
+                        .last = LAST_BYTE,
+                        .pid = (guint32)fuse_req_ctx(req)->pid};
+  start(req, fi, lock, operation & LOCK_NB ? 0 : QFS_LOCK_WAIT);
+}
+
+void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops) {
+  ops->getlk = op_getlk;
+  ops->setlk = op_setlk;
+  ops->flock = op_flock;
+}

@@ -1,0 +1,396 @@
+/* namespace.c - names: mkdir, mknod, symlink, unlink, rmdir, rename; link: link.c.
+ *
+ * What loses its last name while it is open, be it by unlink or by a rename over it, stays readable
+ * and writable: in the same step its record goes to a hidden key "/orphan/N", removed when the
+ * kernel forgets the inode (or at the next mount).
+ *
+ * On a shared store a name may lead to another file by the time the engine changes it. There the
+ * answer says which inodes move (fs/multihost/relocate.h), and those that the call holds only keep requests apart.
+ */
+#include "fs/file/handle.h"
+#include "fs/fuse/notify.h"
+#include "fs/inode/link_count.h"
+#include "fs/inode/links.h"
+#include "fs/inode/unlinked.h"
+#include "fs/multihost/relocate.h"
+#include "fs/ops/control.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+
+/* --- making --- */
+
+/* The attributes of what the call makes in its directory. Lock held. */
+static void describe_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsRequest *request) {
+  request->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
+  qfs_inode_child_attr_locked(call->fs, call->dir, mode, call->uid, call->gid, &request->attr);
+  request->attr.rdev = rdev;
+}
+
+static void make_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status != QFS_OK) {
+    qfs_call_reply_status(call, "create", request->status);
+    return;
+  }
+  struct fuse_entry_param entry;
+  g_mutex_lock(&fs->lock);
+  qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+  QfsInode *inode =
+      qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
+  qfs_inode_entry_locked(fs, inode, &entry);
+  qfs_inode_unref_locked(fs, inode);
+  g_mutex_unlock(&fs->lock);
+  qfs_reply_entry(call, &entry);
+}
+
+static void run_make(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  char *key = NULL;
+  g_mutex_lock(&fs->lock);
+  int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
+  QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
+  if (inode != NULL && inode->blocked > 0) {
+    qfs_call_park_locked(call, inode, 0);
+    g_mutex_unlock(&fs->lock);
+    g_free(key);
+    return;
+  }
+  if (inode != NULL && inode->pending)
+    error = EEXIST;
+  if (error != 0) {
+    g_mutex_unlock(&fs->lock);
+    g_free(key);
+    qfs_call_reply_errno(call, error);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, NULL, NULL, NULL);
+  request->key = key;
+  describe_locked(call, call->attr.mode, call->attr.rdev, request);
+  switch (call->attr.mode & S_IFMT) {
+  case S_IFDIR:
+    request->kind = QFS_KIND_DIRECTORY;
+    break;
+  case S_IFLNK:
+    request->kind = QFS_KIND_SYMLINK;
+    request->data = g_bytes_new(call->text, strlen(call->text));
+    request->attr.size = strlen(call->text);
+    break;
+  case S_IFREG:
+    request->kind = QFS_KIND_VALUE;
+    break;
+  default:
+    request->kind = QFS_KIND_SPECIAL;
+    break;
+  }
+  qfs_call_submit_mutation_unlock(call, NULL, request, make_done);
+}
+
+static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev,
+                 const char *target) {
+  QfsCall *call = qfs_call_new(req, run_make);
+  call->dir = qfs_inode_get(call->fs, parent);
+  call->name = g_strdup(name);
+  call->text = g_strdup(target);
+  call->attr.mode = mode;
+  call->attr.rdev = rdev;
+  if (call->dir == NULL)
+    qfs_call_reply_errno(call, ESTALE);
+  else
+    qfs_call_start_change(call, run_make);
+}
+
+static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev) {
+  make(req, parent, name, (mode & S_IFMT) == 0 ? mode | S_IFREG : mode, rdev, NULL);
+}
+
+static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode) {
+  make(req, parent, name, S_IFDIR | (mode & 07777), 0, NULL);
+}
+
+static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name) {
+  make(req, parent, name, S_IFLNK | 0777, 0, target);
+}
+
+/* --- removing --- */
+
+static gboolean is_open_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (!((const QfsHandle *)l->data)->closed)
+      return TRUE;
+  return FALSE;
+}
+
+/* Where the file goes if it loses its last name in `dir` now: a hidden key, newly allocated, if it
+ * is open, or may be in a moment (fs/inode/unlinked.h O3); else it becomes a former one, and goes nowhere.
+ * `inode` may be NULL. */
+static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
+  if (inode == NULL)
+    return NULL;
+  if (fs->is_shared)
+    return is_open_locked(inode) ? qfs_moves_orphan_key(inode) : NULL;
+  if (!g_queue_is_empty(&inode->handles) || g_get_monotonic_time() < dir->contended_until_us)
+    return g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
+  qfs_former_prepare_locked(fs, inode);
+  return NULL;
+}
+
+static void remove_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  char *orphan = NULL;
+  GSList *woken = NULL, *pins = NULL;
+  QfsNameCount *count = NULL;
+  g_mutex_lock(&fs->lock);
+  const gboolean is_lost = qfs_inode_has_lost_name_locked(fs, inode);
+  if (request->status == QFS_OK)
+    qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+  if (inode != NULL) {
+    inode->blocked--;
+    if (request->status == QFS_OK && inode->named && !fs->is_shared)
+      qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
+                                  call->generation);
+    qfs_inode_mutated_locked(fs, inode, request, call->generation);
+    pins = qfs_former_begin_locked(inode, fs->is_shared ? NULL : request->replaced);
+    orphan = qfs_inode_abandoned_locked(fs, inode);
+    if (request->status == QFS_OK)
+      count = qfs_name_count_begin_locked(call, inode);
+    woken = qfs_inode_wake_locked(inode);
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  qfs_handle_remove_orphan(fs, orphan);
+  if (is_lost) {
+    qfs_fs_key_changed(request->key, fs);
+    qfs_handle_remove_orphan(fs, g_strdup(request->keep));
+  }
+  qfs_call_reply_status(call, "remove", request->status);
+  qfs_name_count_end(count);
+  qfs_calls_run(woken);
+}
+
+static void run_remove(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_autofree char *key = NULL;
+  g_mutex_lock(&fs->lock);
+  int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
+  QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
+  if (fs->is_shared && call->holding)
+    inode = call->inode;
+  if (error == 0 && inode != NULL && inode->pending_children > 0)
+    error = ENOTEMPTY;
+  if (error == 0 && call->holding && inode != call->inode)
+    error = ESTALE; /* removed behind the kernel's back */
+  if (error != 0) {
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, error);
+    return;
+  }
+  if (inode != NULL &&
+      ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+                           qfs_former_get_first_unlock(call, inode))) ||
+       qfs_call_hold_unlock(call, inode, NULL)))
+    return;
+  char *keep = keep_locked(fs, call->dir, inode);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+  request->flags = call->flags | QFS_REMOVE_MUST_EXIST;
+  request->keep = keep;
+  request->only_number = keep != NULL && fs->is_shared ? inode->st_ino : 0;
+  qfs_call_submit_mutation_unlock(call, inode, request, remove_done);
+}
+
+static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, guint flags) {
+  QfsCall *call = qfs_call_new(req, run_remove);
+  call->dir = qfs_inode_get(call->fs, parent);
+  call->name = g_strdup(name);
+  call->flags = flags;
+  if (call->dir == NULL)
+    qfs_call_reply_errno(call, ESTALE);
+  else
+    qfs_call_start_change(call, run_remove);
+}
+
+static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name) {
+  remove_name(req, parent, name, QFS_REMOVE_NON_DIRECTORY);
+}
+
+static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
+  remove_name(req, parent, name, QFS_REMOVE_DIRECTORY);
+}
+
+/* --- rename --- */
+
+/* The names after a rename. Lock held. */
+static void renamed_locked(QfsCall *call, const QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsInode *source = call->inode, *target = call->target;
+  qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+  qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
+  if (fs->is_shared)
+    return;
+  const gboolean exchanges = (call->flags & QFS_RENAME_EXCHANGE) != 0;
+  const gboolean source_moves = source->named, target_moves = exchanges && target->named;
+  if (target_moves)
+    qfs_inode_lose_name_locked(fs, target, request->key2);
+  else if (target != NULL && target->named)
+    qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
+                                call->generation);
+  if (source_moves) {
+    qfs_inode_lose_name_locked(fs, source, request->key);
+    qfs_inode_take_name_locked(fs, source, request->key2);
+  }
+  if (target_moves) {
+    qfs_inode_take_name_locked(fs, target, request->key);
+    if (request->replaced != NULL)
+      qfs_inode_learn_locked(fs, target, request->replaced, QFS_KNOWN_ALL, call->generation);
+  }
+}
+
+/* The kernel moves the entries that it has, also an outdated one. The drop of that entry waits for
+ * the lock of the directory, and then finds it gone: so it is dropped under its new name, too. */
+static void follow_outdated_entries(const QfsCall *call) {
+  QfsNotify *notify = call->fs->notify;
+  const gboolean there = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
+  const gboolean back = (call->flags & QFS_RENAME_EXCHANGE) &&
+                        qfs_notify_is_dropping_entry(notify, call->dir2->ino, call->name2);
+  if (there)
+    qfs_notify_entry(notify, call->dir2->ino, call->name2, TRUE);
+  if (back)
+    qfs_notify_entry(notify, call->dir->ino, call->name, TRUE);
+}
+
+static void rename_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsInode *source = call->inode;
+  QfsInode *target = call->target;
+  char *orphan = NULL;
+  GSList *woken = NULL, *pins = NULL;
+  QfsNameCount *count = NULL;
+  g_mutex_lock(&fs->lock);
+  const gboolean is_source_lost = qfs_inode_has_lost_name_locked(fs, source);
+  const gboolean is_target_lost = qfs_inode_has_lost_name_locked(fs, target);
+  if (request->status == QFS_OK)
+    renamed_locked(call, request);
+  if (source != NULL) {
+    source->blocked--;
+    qfs_inode_mutated_locked(fs, source, request, call->generation);
+    woken = qfs_inode_wake_locked(source);
+  }
+  if (target != NULL) {
+    target->blocked--;
+    if (request->status != QFS_OK)
+      qfs_inode_invalidate_locked(fs, target);
+    pins = qfs_former_begin_locked(target, fs->is_shared ? NULL : request->replaced);
+    orphan = qfs_inode_abandoned_locked(fs, target);
+    if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
+      count = qfs_name_count_begin_locked(call, target);
+    woken = g_slist_concat(woken, qfs_inode_wake_locked(target));
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  qfs_handle_remove_orphan(fs, orphan);
+  if (is_source_lost || is_target_lost) {
+    qfs_fs_key_changed(request->key, fs);
+    qfs_fs_key_changed(request->key2, fs);
+  }
+  if (is_target_lost)
+    qfs_handle_remove_orphan(fs, g_strdup(request->keep));
+  follow_outdated_entries(call);
+  qfs_call_reply_status(call, "rename", request->status);
+  qfs_name_count_end(count);
+  qfs_calls_run(woken);
+}
+
+/* Source and target as they are now, or the errno. Lock held. */
+static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode **source,
+                                QfsInode **target) {
+  QfsFs *fs = call->fs;
+  int error = qfs_inode_child_key_locked(call->dir, call->name, key);
+  if (error == 0)
+    error = qfs_inode_child_key_locked(call->dir2, call->name2, key2);
+  if (error != 0)
+    return error;
+  *source = qfs_inode_by_key_locked(fs, *key);
+  *target = qfs_inode_by_key_locked(fs, *key2);
+  if (fs->is_shared && call->holding) {
+    *source = call->inode;
+    *target = call->target;
+  }
+  if (fs->is_shared && *source == NULL)
+    return 0;
+  if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
+    return ESTALE; /* the kernel names what it looked up */
+  if (*target == NULL && !fs->is_shared && (call->flags & QFS_RENAME_EXCHANGE))
+    return ESTALE; /* `quorumfs put` has replaced it since */
+  if (*target == *source)
+    return 0;
+  if (*target != NULL && !fs->is_shared && (call->flags & QFS_RENAME_NOREPLACE))
+    return EEXIST;
+  if (*target != NULL && (*target)->pending_children > 0 && !(call->flags & QFS_RENAME_EXCHANGE))
+    return ENOTEMPTY;
+  return 0;
+}
+
+/* TRUE: released, the call is parked or answered. */
+static gboolean settle_names_unlock(QfsCall *call, QfsInode *source, QfsInode *target) {
+  return !call->holding && (qfs_call_settle_first_unlock(call, source, QFS_PUBLISH_CREATION) ||
+                            qfs_call_settle_first_unlock(call, target, QFS_PUBLISH_CREATION) ||
+                            qfs_former_get_first_unlock(call, target));
+}
+
+static void run_rename(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_autofree char *key = NULL, *key2 = NULL;
+  QfsInode *source = NULL, *target = NULL;
+  g_mutex_lock(&fs->lock);
+  int error = rename_inodes_locked(call, &key, &key2, &source, &target);
+  if (error != 0 || (source != NULL && source == target)) {
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, error);
+    return;
+  }
+  if (settle_names_unlock(call, source, target))
+    return;
+  if (source == NULL) /* another host has just changed that name: only the target is held */
+    source = target;
+  if (source != NULL && qfs_call_hold_unlock(call, source, target != source ? target : NULL))
+    return;
+  char *keep = call->flags & QFS_RENAME_EXCHANGE ? NULL : keep_locked(fs, call->dir2, target);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
+  request->key2 = g_steal_pointer(&key2);
+  request->flags = call->flags;
+  request->keep = keep;
+  request->only_number = keep != NULL && fs->is_shared ? target->st_ino : 0;
+  if (call->flags & QFS_RENAME_WHITEOUT)
+    /* mode 0, device 0/0: an overlay takes the name for deleted */
+    describe_locked(call, S_IFCHR, 0, request);
+  qfs_call_submit_mutation_unlock(call, source, request, rename_done);
+}
+
+static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t newparent,
+                      const char *newname, unsigned int flags) {
+  QfsCall *call = qfs_call_new(req, run_rename);
+  call->dir = qfs_inode_get(call->fs, parent);
+  call->dir2 = qfs_inode_get(call->fs, newparent);
+  call->name = g_strdup(name);
+  call->name2 = g_strdup(newname);
+  call->flags = (flags & RENAME_NOREPLACE ? QFS_RENAME_NOREPLACE : 0) |
+                (flags & RENAME_EXCHANGE ? QFS_RENAME_EXCHANGE : 0) |
+                (flags & RENAME_WHITEOUT ? QFS_RENAME_WHITEOUT : 0);
+  if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0)
+    qfs_call_reply_errno(call, EINVAL);
+  else if (call->dir == NULL || call->dir2 == NULL)
+    qfs_call_reply_errno(call, ESTALE);
+  else
+    qfs_call_start_change(call, run_rename);
+}
+
+void qfs_ops_name_init(struct fuse_lowlevel_ops *ops) {
+  ops->mknod = op_mknod;
+  ops->mkdir = op_mkdir;
+  ops->symlink = op_symlink;
+  ops->unlink = op_unlink;
+  ops->rmdir = op_rmdir;
+  ops->rename = op_rename;
+}

@@ -1,0 +1,594 @@
+/* read_write.c - read, write, fsync. There is no FLUSH handler: everything is published in WRITE, and
+ * the ENOSYS that libfuse answers makes the kernel stop sending it. A shared store: flush.c. */
+#include "fs/file/page_cache.h"
+#include "fs/file/patches.h"
+#include "fs/file/readers_and_truncation.h"
+#include "fs/inode/atime.h"
+#include "fs/inode/unlinked.h"
+#include "fs/multihost/invalidate.h"
+#include "fs/multihost/validity.h"
+#include "fs/ops/control.h"
+#include "fs/ops/xattr_stored.h"
+
+#include <fcntl.h>
+#include <string.h>
+
+#define ATTEMPTS_MAX 16
+
+/* By way of the page cache: fs/file/page_cache.h. */
+static gboolean is_cached(const QfsCall *call) {
+  return call->fi.lock_owner == 0;
+}
+
+/* --- read --- */
+
+static void run_read(QfsCall *call);
+
+static void reply_data(QfsCall *call, gconstpointer bytes, gsize len) {
+  if (!qfs_call_claim(call)) {
+    qfs_call_end_late(call);
+    return;
+  }
+  fuse_reply_buf(call->req, bytes, len);
+  qfs_call_end(call);
+}
+
+/* Bytes that a record answers without the engine: the tail, zeros behind it, or none beyond the
+ * end. FALSE: some of them are in chunks. *out_len may be shorter than asked; it is at the end
+ * only. */
+static gboolean read_inline(const QfsRecord *record, guint64 offset, gsize size,
+                            GBytes **out_data) {
+  guint64 end = record != NULL ? record->attr.size : 0;
+  if (offset >= end || size == 0) {
+    *out_data = NULL;
+    return TRUE;
+  }
+  if (offset < record->tail_offset)
+    return FALSE;
+  gsize want = MIN(size, end - offset);
+  guint64 have = g_bytes_get_size(record->tail);
+  guint64 from = offset - record->tail_offset;
+  if (from + want <= have) {
+    *out_data = g_bytes_new_from_bytes(record->tail, from, want);
+    return TRUE;
+  }
+  guint8 *bytes = g_malloc0(want);
+  if (from < have)
+    memcpy(bytes, (const guint8 *)g_bytes_get_data(record->tail, NULL) + from, have - from);
+  *out_data = g_bytes_new_take(bytes, want);
+  return TRUE;
+}
+
+/* Opens for reading are noted at once; an O_RDWR handle may never read. */
+static void note_reading_locked(QfsFs *fs, QfsHandle *handle) {
+  if (handle->kind == QFS_HANDLE_BOTH)
+    qfs_atime_note_locked(fs, handle->inode, handle->flags);
+}
+
+/* read_version.h. `record` may be NULL. */
+static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 offset) {
+  if ((handle->flags & O_DIRECT) == 0)
+    return;
+  if (offset > 0) {
+    handle->seen_more = handle->seen_more || record != handle->seen;
+    return;
+  }
+  qfs_record_unref(handle->seen);
+  handle->seen = record != NULL ? qfs_record_ref(record) : NULL;
+  handle->seen_more = FALSE;
+}
+
+/* What a READ is to see: NULL with *out_ask: the engine must be asked for the newest first.
+ * Referenced. */
+static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset, gboolean *out_ask,
+                                gboolean *out_pinned, GSList **pins) {
+  QfsInode *inode = handle->inode;
+  *out_ask = FALSE;
+  *out_pinned = FALSE;
+  if (handle->pinned && !fill) {
+    /* Who is slow to begin, and could not be given a newer version, still sees that of its open,
+     * whole. */
+    gboolean first = offset == 0 && handle->pin != NULL;
+    if (offset == handle->next_offset && (first || g_get_monotonic_time() < handle->pin_until_us)) {
+      *out_pinned = TRUE;
+      return handle->pin != NULL ? qfs_record_ref(handle->pin) : NULL;
+    }
+    *pins = qfs_handle_unpin_locked(handle, *pins);
+  }
+  if (inode->key != NULL && !inode->pending && inode->known != QFS_KNOWN_ALL) {
+    *out_ask = TRUE;
+    return NULL;
+  }
+  if (fill)
+    qfs_pages_fill_locked(inode);
+  qfs_meeting_active_locked(handle);
+  return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
+}
+
+/* A pass goes on behind what read(2) got; at the end it has seen its version. A page fill is no part of a pass (H3). */
+static GSList *advance_locked(const QfsCall *call, gsize got) {
+  QfsHandle *handle = call->handle;
+  if (is_cached(call))
+    return NULL;
+  handle->next_offset = call->offset + got;
+  handle->has_read = TRUE;
+  if (!call->pinned || !handle->pinned)
+    return NULL;
+  handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
+  /* A short read is not the end yet: the reader asks once more, and must not get bytes of the next
+   * version. */
+  return got == 0 && call->size > 0 ? qfs_handle_unpin_locked(handle, NULL) : NULL;
+}
+
+static void read_record_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status == QFS_OK) {
+    g_mutex_lock(&fs->lock);
+    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
+    g_mutex_unlock(&fs->lock);
+  }
+  if (call->attempts++ < ATTEMPTS_MAX &&
+      (request->status == QFS_OK || request->status == QFS_NOT_FOUND)) {
+    call->got =
+        request->status == QFS_NOT_FOUND; /* deleted by others: what was known is all there is */
+    run_read(call);
+  } else {
+    qfs_call_reply_status(call, "read", request->status == QFS_OK ? QFS_STALE : request->status);
+  }
+}
+
+static void read_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsHandle *handle = call->handle;
+  GSList *pins = NULL;
+  if (request->status == QFS_OK) {
+    gsize len;
+    gconstpointer bytes = g_bytes_get_data(request->data, &len);
+    g_mutex_lock(&fs->lock);
+    if (is_cached(call) && qfs_pages_fill_waits_unlock(call))
+      return;
+    pins = advance_locked(call, len);
+    g_mutex_unlock(&fs->lock);
+    qfs_fs_drop_pins(fs, pins);
+    reply_data(call, bytes, len);
+    return;
+  }
+  if (request->status != QFS_STALE || call->attempts++ >= ATTEMPTS_MAX) {
+    qfs_call_reply_status(call, "read", request->status);
+    return;
+  }
+  /* Changed in place meanwhile: read the newest. */
+  g_mutex_lock(&fs->lock);
+  pins = qfs_handle_unpin_locked(handle, NULL);
+  if (call->inode->record != NULL && call->inode->record->timestamp == request->record->timestamp)
+    call->inode->known = QFS_KNOWN_NOTHING;
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  run_read(call);
+}
+
+/* H3: a reader that bypasses the page cache sees one version in each pass. */
+static gboolean pins_passes(const QfsHandle *handle) {
+  return handle->kind == QFS_HANDLE_READER && !handle->cached;
+}
+
+/* The READ is its handle's first, and is better answered with what who opens the file now would get
+ * than with the version of the open, or with whatever is there than with the nothing of a new file;
+ * or it begins or goes on with a pass of which nothing is pinned any more, for example because
+ * somebody has appended: then with the newest. */
+static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
+  const QfsHandle *handle = call->handle;
+  *out_record = handle->inode->record;
+  if (is_cached(call) || !pins_passes(handle))
+    return FALSE;
+  if (!handle->pinned)
+    return call->offset == 0 || call->offset == handle->next_offset;
+  return !handle->has_read && call->offset == 0 &&
+         (qfs_meeting_whole_locked(handle->inode, out_record) || handle->pin == NULL ||
+          g_get_monotonic_time() >= handle->pin_until_us);
+}
+
+/* Who reads past the page cache is given a newer version, of which it then sees all. */
+static void renew_pin(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsHandle *handle = call->handle;
+  QfsInode *inode = handle->inode;
+  GSList *pins = NULL;
+  QfsRecord *record, *still;
+  g_mutex_lock(&fs->lock);
+  for (guint i = 0;
+       i < ATTEMPTS_MAX && wants_newer_locked(call, &record) && record != NULL &&
+       handle->pin != record && (inode->known == QFS_KNOWN_ALL || record != inode->record);
+       i++) {
+    qfs_record_ref(record);
+    g_mutex_unlock(&fs->lock);
+    qfs_engine_pin(fs->engine, record->object);
+    g_mutex_lock(&fs->lock);
+    /* else its parts may be gone already */
+    if (wants_newer_locked(call, &still) && still == record) {
+      pins = qfs_handle_unpin_locked(handle, pins);
+      handle->pinned = TRUE;
+      handle->pin = record;
+      handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
+    } else {
+      pins = g_slist_prepend(pins, record);
+    }
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+}
+
+/* TRUE: the newest version is asked for, to be pinned, and the call runs again. */
+static gboolean get_newest_first(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QfsRecord *record;
+  g_mutex_lock(&fs->lock);
+  gboolean get = wants_newer_locked(call, &record) && record == inode->record &&
+                 inode->key != NULL && !inode->pending && inode->known != QFS_KNOWN_ALL &&
+                 !call->got && call->attempts < ATTEMPTS_MAX;
+  QfsRequest *request = get ? qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL) : NULL;
+  g_mutex_unlock(&fs->lock);
+  if (get)
+    qfs_call_submit(call, request, read_record_done);
+  return get;
+}
+
+/* H3: who goes back to the beginning has left the version of the pass before. */
+static void begin_pass(QfsCall *call) {
+  QfsHandle *handle = call->handle;
+  GSList *pins = NULL;
+  if (call->offset != 0 || is_cached(call) || !pins_passes(handle))
+    return;
+  g_mutex_lock(&call->fs->lock);
+  if (handle->next_offset != 0)
+    pins = qfs_handle_unpin_locked(handle, NULL);
+  handle->next_offset = 0;
+  g_mutex_unlock(&call->fs->lock);
+  qfs_fs_drop_pins(call->fs, pins);
+}
+
+static void run_read(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsHandle *handle = call->handle;
+  gboolean fill = is_cached(call);
+  gboolean ask;
+  GSList *pins = NULL;
+  begin_pass(call);
+  if (get_newest_first(call))
+    return;
+  renew_pin(call);
+  g_mutex_lock(&fs->lock);
+  if (fill && qfs_pages_fill_waits_unlock(call))
+    return;
+  /* fs/inode/unlinked.h */
+  if (call->inode->key == NULL && call->inode->known != QFS_KNOWN_ALL && !handle->pinned) {
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, ESTALE);
+    return;
+  }
+  QfsRecord *record = choose_locked(handle, fill, call->offset, &ask, &call->pinned, &pins);
+  note_reading_locked(fs, handle);
+  QfsRequest *request = NULL;
+  if (ask && call->got) {
+    ask = FALSE;
+    if (fill)
+      qfs_pages_fill_locked(call->inode);
+    record = call->inode->record != NULL ? qfs_record_ref(call->inode->record) : NULL;
+  }
+  if (ask)
+    request = qfs_request_new(QFS_REQUEST_GET, call->inode->key, NULL, NULL);
+  else
+    note_version_locked(handle, record, call->offset);
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  if (ask) {
+    qfs_call_submit(call, request, read_record_done);
+    return;
+  }
+  GBytes *data = NULL;
+  if (read_inline(record, call->offset, call->size, &data)) {
+    gsize len = 0;
+    gconstpointer bytes = data != NULL ? g_bytes_get_data(data, &len) : NULL;
+    g_mutex_lock(&fs->lock);
+    pins = advance_locked(call, len);
+    g_mutex_unlock(&fs->lock);
+    qfs_fs_drop_pins(fs, pins);
+    reply_data(call, bytes, len);
+    g_clear_pointer(&data, g_bytes_unref);
+    qfs_record_unref(record);
+    return;
+  }
+  request = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
+  request->record = record;
+  request->offset = call->offset;
+  request->length = call->size;
+  qfs_call_submit(call, request, read_done);
+}
+
+/* The usual case: a small value that is current, and no pass to pin. No call, no engine. */
+static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t offset,
+                          gboolean fill) {
+  QfsFs *fs = fuse_req_userdata(req);
+  QfsInode *inode = handle->inode;
+  g_mutex_lock(&fs->lock);
+  QfsRecord *record = inode->record;
+  gboolean fast = (fill || !pins_passes(handle)) && inode->key != NULL && inode->cuts == NULL &&
+                  inode->cached_write == NULL && inode->known == QFS_KNOWN_ALL && record != NULL &&
+                  record->tail_offset == 0 && g_bytes_get_size(record->tail) == record->attr.size;
+  if (fast) {
+    qfs_record_ref(record);
+    qfs_meeting_active_locked(handle);
+    if (fill)
+      qfs_pages_fill_locked(inode);
+    note_reading_locked(fs, handle);
+    note_version_locked(handle, record, (guint64)offset);
+  }
+  g_mutex_unlock(&fs->lock);
+  if (!fast)
+    return FALSE;
+  gsize len;
+  const char *bytes = g_bytes_get_data(record->tail, &len);
+  gsize from = MIN((guint64)offset, len);
+  fuse_reply_buf(req, bytes != NULL ? bytes + from : NULL, MIN(size, len - from));
+  qfs_record_unref(record);
+  qfs_operations_note(qfs_control_operations(fs->control), QFS_OPERATION_READ,
+                      qfs_session_request(NULL));
+  return TRUE;
+}
+
+static void run_shared_read(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  const gboolean is_lost = call->inode->shared.was_locked &&
+                           fs->engine->ops->has_lost_lock(fs->engine, call->inode->st_ino);
+  GSList *pins = is_cached(call) ? NULL : qfs_foreign_check_pin_locked(call->handle, call->offset);
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  call->run = run_read;
+  if (is_lost)
+    qfs_call_reply_status(call, "read under a lost lock", QFS_IO);
+  else
+    run_read(call);
+}
+
+/* Pages need no confirmation: the listener drops them, from now on also those that this fills. */
+static void read_shared(QfsCall *call) {
+  if (is_cached(call)) {
+    g_mutex_lock(&call->fs->lock);
+    qfs_pages_fill_locked(call->inode);
+    g_mutex_unlock(&call->fs->lock);
+    call->since_us = QFS_SINCE_ANY;
+  }
+  call->run = run_shared_read;
+  qfs_coherence_run(call);
+}
+
+static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                    struct fuse_file_info *fi) {
+  QfsHandle *handle = qfs_handle_of(fi);
+  const QfsFs *fs = fuse_req_userdata(req);
+  if (handle->kind != QFS_HANDLE_CONTROL && !fs->is_shared &&
+      read_fast(req, handle, size, offset, fi->lock_owner == 0))
+    return;
+  QfsCall *call = qfs_call_new_on_handle(req, run_read, fi);
+  call->size = size;
+  call->offset = (guint64)offset;
+  if (handle->kind == QFS_HANDLE_CONTROL)
+    qfs_control_read_call(call);
+  else if (fs->is_shared)
+    read_shared(call);
+  else
+    run_read(call);
+}
+
+/* --- write --- */
+
+static void write_answer(gpointer data) {
+  QfsCall *call = data;
+  if (!qfs_call_claim(call)) {
+    qfs_call_end_late(call);
+    return;
+  }
+  fuse_reply_write(call->req, call->size);
+  qfs_call_end(call);
+}
+
+/* What a successful WRITE changes beside the record. Lock held. */
+static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pins) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  qfs_patches_written_locked(fs->patches, inode, request);
+  if (request->flags & QFS_WRITE_REPLACE)
+    qfs_inode_clear_debts_locked(fs, inode); /* truncations so far are in it */
+  if (request->flags & QFS_WRITE_CREATE) {
+    qfs_inode_clear_debts_locked(fs, inode);
+    qfs_inode_settle_pending_locked(fs, inode);
+  }
+  /* in place: who reads the value that a > has replaced goes on with that */
+  if (!handle->truncates || !call->replacing)
+    *pins = qfs_inode_renew_pins_locked(fs, inode, handle->begun, *pins);
+  else
+    qfs_meeting_replaced_locked(call, request);
+  if (!handle->truncates && !is_cached(call))
+    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US; /* more will follow */
+  if (is_cached(call) && (request->flags & QFS_WRITE_APPEND) && request->offset != call->offset)
+    qfs_pages_drop_locked(fs, inode, NULL, NULL); /* the kernel put it elsewhere into its pages */
+}
+
+static void write_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  GSList *pins = NULL;
+  gboolean drop = FALSE;
+  g_mutex_lock(&fs->lock);
+  mode_t mode = inode->record != NULL ? inode->record->attr.mode : 0;
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
+  qfs_meeting_active_locked(handle);
+  if (is_cached(call))
+    qfs_pages_cached_write_ended_locked(call);
+  else
+    inode->direct_writes--;
+  if (request->status == QFS_OK) {
+    written_locked(call, request, &pins);
+    if (inode->record != NULL && mode != 0 && mode != inode->record->attr.mode)
+      qfs_notify_attr(fs->notify, inode->ino); /* set-id bits were cleared */
+  }
+  if (call->replacing) {
+    handle->first_write = FALSE;
+    handle->failed = request->status != QFS_OK;
+    if (request->status == QFS_OK)
+      handle->replacing = FALSE;
+  }
+  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  GSList *woken = qfs_inode_wake_locked(inode);
+  if (handle->follows) /* the drop of pages is one of the size, too */
+    qfs_pages_fill_locked(inode);
+  drop = request->status == QFS_OK && !is_cached(call) &&
+         qfs_pages_outdated_locked(fs, inode, write_answer, call);
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+  qfs_handle_remove_orphan(fs, orphan);
+  if (request->status != QFS_OK)
+    qfs_call_reply_status(call, "write", request->status);
+  else if (!drop)
+    write_answer(call);
+  qfs_calls_run(woken);
+}
+
+/* The request of a WRITE as the handle and the inode stand now. Lock held. */
+static QfsRequest *write_request_locked(QfsCall *call) {
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
+  request->data = g_bytes_ref(call->data);
+  request->offset = call->offset;
+  gboolean append = (call->fi.flags & O_APPEND) != 0 && !call->fi.writepage;
+  if (append)
+    request->flags |= QFS_WRITE_APPEND; /* at the real end, whatever the kernel takes for it */
+  if (call->fi.writepage)
+    request->flags |= QFS_WRITE_KEEP_SIZE; /* fs/file/page_cache.h P5 */
+  else if (handle->replacing || qfs_inode_owes_locked(inode))
+    request->flags |= QFS_WRITE_REPLACE; /* the truncation is part of the put */
+  if (inode->pending)
+    qfs_creation_describe_locked(call->fs, inode, request);
+  if (call->fi.writepage || call->uid == 0)
+    request->flags |= QFS_WRITE_KEEP_SETID;
+  if (handle->flags & (O_SYNC | O_DSYNC))
+    request->flags |= QFS_WRITE_DURABLE;
+  qfs_patches_allow_locked(call->fs->patches, inode, request);
+  return request;
+}
+
+/* fs/file/handle.h H2: its truncation is stored, and its write is no value of its own. */
+static gboolean adds_to_value_locked(const QfsCall *call) {
+  return !call->handle->owes && !call->handle->failed && !call->fi.writepage &&
+         (call->offset != 0 || (call->fi.flags & O_APPEND));
+}
+
+static void run_write(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  g_mutex_lock(&fs->lock);
+  if (handle->first_write &&
+      inode->blocked == 0) { /* what follows a REPLACE needs to know how it ended */
+    qfs_call_park_locked(call, inode, 0);
+    g_mutex_unlock(&fs->lock);
+    return;
+  }
+  if (adds_to_value_locked(call))
+    handle->replacing = FALSE;
+  /* what a mapping writes back is no `>` */
+  const gboolean replaces = handle->replacing && !call->fi.writepage;
+  const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;
+  if (qfs_call_settle_first_unlock(call, inode,
+                                   is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
+    return;
+  const gboolean follows_name = handle->kind == QFS_HANDLE_WRITER || (handle->flags & O_APPEND);
+  if (follows_name && !call->fi.writepage && qfs_former_follow_unlock(call))
+    return;
+  if (inode->key == NULL) { /* the name is somebody else's */
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, ESTALE);
+    return;
+  }
+  if ((handle->kind == QFS_HANDLE_WRITER || (fs->is_shared && !is_cached(call))) &&
+      qfs_stored_drop_capability_unlock(call))
+    return;
+  if (replaces && qfs_meeting_replace_first_unlock(call))
+    return;
+  handle->thread = call->thread;
+  if (is_cached(call)) {
+    qfs_pages_fill_locked(inode);
+    qfs_pages_cached_write_locked(call);
+  } else {
+    inode->direct_writes++;
+  }
+  QfsRequest *request = write_request_locked(call);
+  if (replaces) {
+    handle->first_write = TRUE;
+    call->replacing = TRUE;
+    qfs_pages_write_begins_locked(handle);
+  }
+  qfs_call_submit_mutation_unlock(call, inode, request, write_done);
+}
+
+static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size, off_t offset,
+                     struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new_on_handle(req, run_write, fi);
+  call->size = size;
+  call->offset = (guint64)offset;
+  call->data = qfs_session_take_bytes(buf, size);
+  call->from_pages = is_cached(call);
+  if (call->handle->kind == QFS_HANDLE_CONTROL)
+    qfs_call_start_change(call, qfs_control_write_call);
+  else if (call->offset + size > QFS_VALUE_MAX)
+    qfs_call_reply_errno(call, EFBIG);
+  else
+    qfs_call_start_change(call, run_write);
+}
+
+/* --- fsync --- */
+
+static void fsync_done(QfsCall *call, QfsRequest *request) {
+  qfs_call_reply_status(call, "fsync", request->status);
+}
+
+static void run_fsync(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  g_mutex_lock(&fs->lock);
+  if (qfs_call_settle_first_unlock(call, inode,
+                                   call->handle->owes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
+    return;
+  if (inode->key == NULL || inode->control) {
+    g_mutex_unlock(&fs->lock);
+    qfs_call_reply_errno(call, 0);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SYNC, inode->key, NULL, NULL);
+  g_mutex_unlock(&fs->lock);
+  qfs_call_submit(call, request, fsync_done);
+}
+
+static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
+  qfs_call_start_change(qfs_call_new_on_handle(req, run_fsync, fi), run_fsync);
+}
+
+/* --- poll --- */
+
+static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+                    struct fuse_pollhandle *ph) {
+  qfs_control_poll_call(req, qfs_handle_of(fi), ph);
+}
+
+void qfs_ops_file_init(struct fuse_lowlevel_ops *ops) {
+  qfs_ops_open_init(ops);
+  ops->read = op_read;
+  ops->write = op_write;
+  ops->fsync = op_fsync;
+  ops->poll = op_poll;
+}

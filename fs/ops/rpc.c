@@ -1,0 +1,177 @@
+/* rpc.c - `quorumfs put` and `delete` (fs/control/rpc.c) as the kernel comes to see them: the name
+ * gets another inode, as if a file had been renamed over it, so that who has the old value open, or
+ * is opening it, reads that to its end (fs/inode/unlinked.h).
+ */
+#include "fs/fuse/notify.h"
+#include "fs/inode/links.h"
+#include "fs/inode/path.h"
+#include "fs/inode/unlinked.h"
+#include "fs/multihost/relocate.h"
+#include "fs/multihost/retry.h"
+#include "fs/multihost/validity.h"
+#include "fs/ops/control.h"
+
+/* --- before: the file is held, and its bytes are kept --- */
+
+static void run_rpc(QfsCall *call);
+
+static void answer(gpointer call) {
+  qfs_call_reply_data(call);
+}
+
+static void carried_out(int error, GBytes *data, gpointer user_data) {
+  QfsCall *call = user_data;
+  QfsFs *fs = call->fs;
+  if (call->inode != NULL) {
+    g_mutex_lock(&fs->lock);
+    call->inode->blocked--;
+    GSList *pins = qfs_former_begin_locked(call->inode, NULL);
+    GSList *woken = qfs_inode_wake_locked(call->inode);
+    g_mutex_unlock(&fs->lock);
+    qfs_fs_drop_pins(fs, pins);
+    qfs_calls_run(woken);
+  }
+  call->data = data;
+  if (error != 0)
+    qfs_call_reply_errno(call, error);
+  else /* the kernel forgets what was changed before the answer is given */
+    qfs_notify_fence(fs->notify, answer, call);
+}
+
+/* The kernel may come to know the file while it is replaced: it has an inode from now on, which is
+ * held. */
+static void file_found(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status == QFS_OK) {
+    g_mutex_lock(&fs->lock);
+    call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
+    g_mutex_unlock(&fs->lock);
+  }
+  call->got = request->status != QFS_OK || fs->is_shared;
+  run_rpc(call);
+}
+
+/* Lock held; TRUE: released, and the call runs again. */
+static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
+  if (inode == NULL && !call->got) {
+    g_mutex_unlock(&call->fs->lock);
+    qfs_call_submit(call, qfs_request_new(QFS_REQUEST_GET, call->name, NULL, NULL), file_found);
+    return TRUE;
+  }
+  if (inode == NULL || !S_ISREG(inode->mode))
+    return FALSE;
+  if ((!call->holding && (qfs_call_settle_first_unlock(call, inode, QFS_PUBLISH_CREATION) ||
+                          qfs_former_get_first_unlock(call, inode))) ||
+      qfs_call_hold_unlock(call, inode, NULL))
+    return TRUE;
+  qfs_former_prepare_locked(call->fs, inode);
+  return FALSE;
+}
+
+static void run_rpc(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  g_mutex_lock(&fs->lock);
+  QfsInode *found = call->holding ? NULL : g_steal_pointer(&call->inode);
+  const gboolean waits =
+      hold_file_unlock(call, call->holding ? call->inode : qfs_inode_by_key_locked(fs, call->name));
+  if (!waits)
+    g_mutex_unlock(&fs->lock);
+  qfs_inode_unref(fs, found);
+  if (!waits && fs->is_shared)
+    qfs_coherence_before_change(call, call->name, NULL);
+  if (!waits)
+    qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
+}
+
+gboolean qfs_rpc_read_call(QfsCall *call) {
+  gboolean deletes = FALSE;
+  char *key = qfs_control_rpc_key(call->handle->control, &deletes);
+  if (key == NULL)
+    return FALSE;
+  qfs_rpc_change_call(call, deletes ? QFS_OPERATION_DELETE : QFS_OPERATION_PUT, key);
+  return TRUE;
+}
+
+void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
+  QfsFs *fs = call->fs;
+  call->operation = operation;
+  g_mutex_lock(&fs->lock);
+  qfs_inode_unref_locked(fs, g_steal_pointer(&call->inode));
+  g_mutex_unlock(&fs->lock);
+  call->name = key;
+  call->run = run_rpc;
+  run_rpc(call);
+}
+
+/* --- after: names are forgotten --- */
+
+/* Is it the file that `quorumfs copy` gave another name? */
+static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
+  return request != NULL && request->type == QFS_REQUEST_LINK && request->status == QFS_OK &&
+         inode->record != NULL && inode->record->number == request->record->number;
+}
+
+/* On a shared store the inode at the key may be of another file. The listener hears of a change
+ * whose outcome is unknown. */
+static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
+  qfs_coherence_mark_locked(fs, key);
+  if (request == NULL || request->status != QFS_OK || request->superseded)
+    return NULL;
+  qfs_moves_note_answer_locked(fs, request);
+  QfsRecord *last = request->replaced;
+  QfsInode *inode = qfs_record_exists(last) ? qfs_moves_inode_locked(fs, last->number) : NULL;
+  if (inode == NULL || inode->pending)
+    return NULL;
+  const gboolean stays =
+      qfs_record_exists(request->record) && request->record->number == last->number;
+  const gboolean has_other_names = qfs_key_is_in(last->key, QFS_LINK_DIR) && last->attr.nlink > 1;
+  if (!stays && !has_other_names && strcmp(last->key, key) == 0)
+    qfs_moves_note_locked(fs, last, TRUE);
+  qfs_following_keep_locked(fs, inode);
+  qfs_notify_attr(fs->notify, inode->ino);
+  if (!stays || request->type != QFS_REQUEST_WRITE || !S_ISREG(inode->mode) || !inode->named)
+    return NULL;
+  return qfs_former_put_over_locked(fs, inode, last);
+}
+
+void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
+  QfsFs *fs = data;
+  gboolean own = *key == '/'; /* the file's, of a file with several names */
+  if (fs == NULL || (own && !qfs_key_is_in(key, QFS_LINK_DIR)))
+    return;
+  GSList *pins = NULL;
+  g_mutex_lock(&fs->lock);
+  fs->generation++;
+  QfsInode *inode = qfs_inode_by_key_locked(fs, key);
+  if (!own)
+    qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
+  if (fs->is_shared) {
+    pins = changed_shared_locked(fs, key, request);
+  } else if (inode != NULL && inode->pending) {
+    /* No page of it is cached. It goes on as what was put, unless that is somebody else's. */
+    qfs_notify_attr(fs->notify, inode->ino);
+    qfs_inode_clear_debts_locked(fs, inode);
+    qfs_inode_settle_pending_locked(fs, inode);
+    inode->known = QFS_KNOWN_NOTHING;
+    if (request == NULL || !qfs_record_exists(request->record) ||
+        request->record->attr.uid != inode->attr.uid)
+      qfs_inode_unname_locked(fs, inode, NULL);
+  } else if (inode != NULL && was_linked(inode, request)) {
+    qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+    inode->known = QFS_KNOWN_NOTHING;
+    qfs_notify_attr(fs->notify, inode->ino);
+  } else if (inode != NULL && S_ISREG(inode->mode)) {
+    pins = qfs_former_put_over_locked(fs, inode, request != NULL ? request->replaced : NULL);
+  } else if (inode != NULL) {
+    inode->known = QFS_KNOWN_NOTHING;
+    inode->changes++;
+    qfs_notify_attr(fs->notify, inode->ino);
+    qfs_names_drop_link_locked(fs, key); /* it may not be a link any more */
+  }
+  g_mutex_unlock(&fs->lock);
+  qfs_fs_drop_pins(fs, pins);
+}
+
+void qfs_fs_key_changed(const char *key, gpointer fs) {
+  qfs_rpc_changed(key, NULL, fs);
+}

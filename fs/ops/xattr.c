@@ -1,0 +1,246 @@
+/* xattr.c - extended attributes. Those in the table below are virtual: computed when asked for,
+ * never listed, never stored. All names that begin with "user.quorumfs." are theirs; a record holds
+ * the others (xattr_stored.c). */
+#include "fs/file/handle.h"
+#include "fs/ops/control.h"
+#include "fs/ops/read_version.h"
+#include "fs/ops/xattr_stored.h"
+
+#include <string.h>
+
+#define OWN_PREFIX "user.quorumfs."
+
+typedef struct {
+  const char *name; /* behind the prefix */
+  /* One of the two is set. Results are newly allocated; NULL: the file has no such attribute. */
+  char *(*of_record)(const QfsRecord *record);
+  /* Of the key, without its record; blocks on replicas. Or NULL. */
+  char *(*of_key)(QfsFs *fs, const char *key);
+} Virtual;
+
+/* ---- what they say ---- */
+
+static char *timestamp_of(const QfsRecord *record) {
+  return g_strdup_printf("%" G_GUINT64_FORMAT, record->timestamp);
+}
+
+/* Versions of a key with the same text are the same, byte for byte and attribute for attribute. */
+static char *version_of(const QfsRecord *record) {
+  QfsRecord seen = *record;
+  g_autoptr(GBytes) none = qfs_bytes_none();
+  seen.spans = none; /* a join of patches changes them, and nothing else */
+  return g_strdup_printf("%" G_GUINT64_FORMAT "-%016" G_GINT64_MODIFIER "x", record->timestamp,
+                         qfs_record_version_digest(&seen));
+}
+
+/* Of values only: a directory keeps a timestamp in this field (record.h). */
+static char *digest_of(const QfsRecord *record) {
+  if (record->kind != QFS_KIND_VALUE)
+    return NULL;
+  return g_strdup_printf("%016" G_GINT64_MODIFIER "x", record->digest);
+}
+
+static char *birthtime_of(const QfsRecord *record) {
+  const gint64 second = G_GINT64_CONSTANT(1000000000);
+  gint64 seconds = record->attr.btime_ns / second, rest = record->attr.btime_ns % second;
+  if (rest < 0) {
+    rest += second;
+    seconds--;
+  }
+  return g_strdup_printf("%" G_GINT64_FORMAT ".%09" G_GINT64_FORMAT, seconds, rest);
+}
+
+static gboolean get_record(QfsReplica *reader, gpointer data, GError **error) {
+  QfsRecord **record = data;
+  g_autofree char *key = g_steal_pointer(&(*record)->key); /* what is asked for */
+  qfs_record_unref(*record);
+  *record = NULL;
+  return reader->ops->record_get(reader, key, record, error);
+}
+
+/* "1=TIMESTAMP", "=deleted:TIMESTAMP", "=none", "=down", "=failed". */
+static void append_node(QfsFs *fs, GString *text, guint node, const char *key, gboolean is_holder) {
+  QfsEngine *engine = fs->engine;
+  g_autoptr(QfsRecord) record = qfs_record_new(key);
+  g_autofree char *reason = NULL;
+  QfsStatus status = engine->ops->inspect(engine, node, get_record, &record, &reason);
+  gboolean has = status == QFS_OK && record != NULL;
+  if (!is_holder && !has)
+    return;
+  g_string_append_printf(text, "%s%u=", text->len > 0 ? " " : "", node);
+  if (has)
+    g_string_append_printf(text, "%s%" G_GUINT64_FORMAT,
+                           record->kind == QFS_KIND_TOMBSTONE ? "deleted:" : "", record->timestamp);
+  else
+    g_string_append(text, status == QFS_OK ? "none" : status == QFS_NO_QUORUM ? "down" : "failed");
+}
+
+static char *replicas_of(QfsFs *fs, const char *key) {
+  QfsEngine *engine = fs->engine;
+  if (engine->ops->inspect == NULL || engine->ops->holders == NULL)
+    return NULL;
+  QfsNodeSet holders = engine->ops->holders(engine, key);
+  GString *text = g_string_new(NULL);
+  for (guint node = 1; node <= engine->config.nodes; node++)
+    append_node(fs, text, node, key, (holders >> (node - 1)) & 1);
+  return g_string_free(text, FALSE);
+}
+
+static const Virtual table[] = {
+    {"timestamp", timestamp_of, NULL}, {"version", version_of, NULL},   {"digest", digest_of, NULL},
+    {"birthtime", birthtime_of, NULL}, {"replicas", NULL, replicas_of},
+};
+
+static const Virtual *find(const char *name) {
+  if (!g_str_has_prefix(name, OWN_PREFIX))
+    return NULL;
+  for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
+    if (strcmp(name + strlen(OWN_PREFIX), table[i].name) == 0)
+      return &table[i];
+  return NULL;
+}
+
+/* ---- get ---- */
+
+static void reply_value(QfsCall *call, const char *value) {
+  gsize len = value != NULL ? strlen(value) : 0;
+  if (value == NULL || (call->size > 0 && len > call->size)) {
+    qfs_call_reply_errno(call, value == NULL ? ENODATA : ERANGE);
+    return;
+  }
+  if (!qfs_call_claim(call)) {
+    qfs_call_end_late(call);
+    return;
+  }
+  if (call->size == 0)
+    fuse_reply_xattr(call->req, len);
+  else
+    fuse_reply_buf(call->req, value, len);
+  qfs_call_end(call);
+}
+
+static void got_record(QfsCall *call, QfsRequest *request) {
+  if (request->status != QFS_OK && request->status != QFS_NOT_FOUND) {
+    qfs_call_reply_status(call, "getxattr", request->status);
+    return;
+  }
+  g_autoptr(QfsRecord) record = request->record != NULL ? qfs_record_ref(request->record) : NULL;
+  if (request->status == QFS_NOT_FOUND) { /* removed meanwhile: fs/inode/unlinked.h O4 */
+    g_mutex_lock(&call->fs->lock);
+    record = call->inode->record != NULL ? qfs_record_ref(call->inode->record) : NULL;
+    g_mutex_unlock(&call->fs->lock);
+  }
+  g_autofree char *value = record != NULL ? find(call->name)->of_record(record) : NULL;
+  reply_value(call, value);
+}
+
+static void run_getxattr(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  const Virtual *attribute = find(call->name);
+  g_mutex_lock(&fs->lock);
+  const QfsInode *inode = call->inode;
+  const gboolean former = inode->key == NULL && inode->record != NULL; /* fs/inode/unlinked.h O4 */
+  g_autoptr(QfsRecord) last = former ? qfs_record_ref(inode->record) : NULL;
+  /* Not yet published: there is no such version. */
+  g_autofree char *key = inode->pending ? NULL : g_strdup(former ? last->key : inode->key);
+  g_mutex_unlock(&fs->lock);
+  if (attribute->of_key == replicas_of && qfs_engine_is_shared(fs->engine)) {
+    qfs_call_reply_errno(call, EOPNOTSUPP);
+  } else if (key != NULL && attribute->of_key != NULL) {
+    g_autofree char *value = attribute->of_key(fs, key);
+    reply_value(call, value);
+  } else if (former && attribute->of_record != NULL) {
+    g_autofree char *value = attribute->of_record(last);
+    reply_value(call, value);
+  } else if (key != NULL && attribute->of_record != NULL) {
+    qfs_call_submit(call, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL), got_record);
+  } else {
+    reply_value(call, NULL);
+  }
+}
+
+static gboolean is_own(const char *name) {
+  return g_str_has_prefix(name, OWN_PREFIX);
+}
+
+static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size) {
+  if (!is_own(name)) {
+    qfs_stored_getxattr(req, ino, name, size);
+    return;
+  }
+  if (find(name) == NULL) {
+    fuse_reply_err(req, ENODATA);
+    return;
+  }
+  QfsCall *call = qfs_call_new(req, run_getxattr);
+  call->inode = qfs_inode_get(call->fs, ino);
+  call->name = g_strdup(name);
+  call->size = size;
+  if (call->inode == NULL || call->inode->control)
+    qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : ENODATA);
+  else
+    run_getxattr(call);
+}
+
+static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
+  qfs_stored_getxattr(req, ino, NULL, size);
+}
+
+/* ---- of an open file ---- */
+
+/* 0 or an errno. */
+static int tell_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) {
+  g_mutex_lock(&fs->lock);
+  const gboolean several = handle->seen_more;
+  g_autoptr(QfsRecord) record = handle->seen != NULL ? qfs_record_ref(handle->seen) : NULL;
+  g_mutex_unlock(&fs->lock);
+  if (several || record == NULL)
+    return several ? EAGAIN : ENODATA;
+  if (qfs_key_is_in(record->key, QFS_ORPHAN_DIR))
+    return EAGAIN;
+  g_autofree char *version = version_of(record);
+  *out = (QfsReadVersion){.size = record->attr.size, .timestamp = record->timestamp};
+  g_strlcpy(out->version, version, sizeof out->version);
+  return 0;
+}
+
+static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void *argument,
+                     struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+                     size_t out_size) {
+  if ((flags & FUSE_IOCTL_DIR) == 0 && qfs_copy_ioctl(req, qfs_handle_of(fi), command, in, in_size))
+    return;
+  QfsReadVersion version;
+  int error = ENOSYS; /* the kernel says ENOTTY */
+  if ((flags & FUSE_IOCTL_DIR) == 0 && command == QFS_IOCTL_READ_VERSION &&
+      out_size >= sizeof version)
+    error = tell_read_version(fuse_req_userdata(req), qfs_handle_of(fi), &version);
+  if (error != 0)
+    fuse_reply_err(req, error);
+  else
+    fuse_reply_ioctl(req, 0, &version, sizeof version);
+}
+
+/* ---- set ---- */
+
+static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
+                        size_t size, int flags) {
+  if (is_own(name))
+    fuse_reply_err(req, EPERM);
+  else
+    qfs_stored_setxattr(req, ino, name, value, size, flags);
+}
+
+static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name) {
+  if (is_own(name))
+    fuse_reply_err(req, EPERM);
+  else
+    qfs_stored_removexattr(req, ino, name);
+}
+
+void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops) {
+  ops->getxattr = op_getxattr;
+  ops->listxattr = op_listxattr;
+  ops->ioctl = op_ioctl;
+  ops->setxattr = op_setxattr;
+  ops->removexattr = op_removexattr;
+}

@@ -1,4 +1,0 @@
-program_sources += files(
-  'make_like.c',
-  'restore.c',
-)

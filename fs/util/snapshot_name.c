@@ -1,0 +1,58 @@
+/* snapshot_name.c - see snapshot_name.h. */
+#include "fs/util/snapshot_name.h"
+
+#include <string.h>
+
+#define DIGITS_MAX 9
+
+char *qfs_moment_time_text(gint64 time_s) {
+  g_autoptr(GDateTime) time = g_date_time_new_from_unix_utc(time_s);
+  return time != NULL ? g_date_time_format(time, "%Y-%m-%dT%H:%M:%SZ")
+                      : g_strdup_printf("%" G_GINT64_FORMAT, time_s);
+}
+
+static gboolean parse_ago(const char *text, gint64 *out_s) {
+  static const char units[] = "smhdw";
+  static const gint64 seconds[] = {1, 60, 3600, 24 * 3600, 7 * 24 * 3600};
+  *out_s = 0;
+  do {
+    const gsize digits = strspn(text, "0123456789");
+    const char *unit = text[digits] != '\0' ? strchr(units, text[digits]) : NULL;
+    if (digits == 0 || digits > DIGITS_MAX || unit == NULL)
+      return FALSE;
+    *out_s += g_ascii_strtoll(text, NULL, 10) * seconds[unit - units];
+    text += digits + 1;
+  } while (*text != '\0');
+  return TRUE;
+}
+
+/* Adds what people leave out: today's date, the time of day, the seconds. Newly allocated. */
+static char *completed(const char *text, gint64 now_s) {
+  if (g_regex_match_simple("^\\d{4}-\\d\\d-\\d\\d$", text, 0, 0))
+    return g_strconcat(text, "T00:00:00", NULL);
+  GString *whole = g_string_new(text);
+  if (g_regex_match_simple("^\\d\\d:", text, 0, 0)) {
+    g_autoptr(GDateTime) now = g_date_time_new_from_unix_local(now_s);
+    g_autofree char *today = g_date_time_format(now, "%Y-%m-%dT");
+    g_string_prepend(whole, today);
+  }
+  if (g_regex_match_simple("^.{11}\\d\\d:\\d\\d($|[Z+-])", whole->str, 0, 0))
+    g_string_insert(whole, strlen("2026-12-18T10:00"), ":00");
+  return g_string_free(whole, FALSE);
+}
+
+gboolean qfs_moment_time_parse(const char *text, gint64 now_s, gint64 *out_s) {
+  gint64 ago_s;
+  if (text[0] == '-' && parse_ago(text + 1, &ago_s)) {
+    *out_s = now_s - ago_s;
+    return TRUE;
+  }
+  if (!g_str_is_ascii(text))
+    return FALSE;
+  g_autofree char *whole = completed(text, now_s);
+  g_autoptr(GTimeZone) local = g_time_zone_new_local();
+  g_autoptr(GDateTime) time = g_date_time_new_from_iso8601(whole, local);
+  if (time != NULL)
+    *out_s = g_date_time_to_unix(time);
+  return time != NULL;
+}

@@ -1,0 +1,40 @@
+/* history_key.c - see history_key.h. */
+#include "storage/record/history_key.h"
+
+#include "storage/record/record.h"
+
+#include <string.h>
+
+#define ESCAPE '\001'
+#define END_OF_NAME "\001\001"
+#define UNTIL_DIGITS 16
+
+char *qfs_past_key(const char *key, guint64 until) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(key, &dir_len, &name);
+  GString *past = g_string_new(QFS_PAST_PREFIX);
+  g_string_append_c(g_string_append_len(past, key, (gssize)dir_len), '/');
+  for (; *name != '\0'; name++) {
+    g_string_append_c(past, *name);
+    if (*name == ESCAPE)
+      g_string_append_c(past, '\002');
+  }
+  g_string_append_printf(past, END_OF_NAME "%016" G_GINT64_MODIFIER "x", until);
+  return g_string_free(past, FALSE);
+}
+
+char *qfs_past_key_living(const char *past_key, guint64 *out_until) {
+  if (!qfs_key_is_past(past_key))
+    return NULL;
+  const char *dir = past_key + strlen(QFS_PAST_PREFIX), *slash = strrchr(dir, '/');
+  const char *end = slash != NULL ? strstr(slash, END_OF_NAME) : NULL;
+  if (end == NULL || strlen(end) != strlen(END_OF_NAME) + UNTIL_DIGITS)
+    return NULL;
+  GString *key = g_string_new_len(dir, slash == dir ? 0 : slash + 1 - dir);
+  for (const char *at = slash + 1; at < end; at += 1 + (*at == ESCAPE))
+    g_string_append_c(key, *at);
+  if (out_until != NULL)
+    *out_until = g_ascii_strtoull(end + strlen(END_OF_NAME), NULL, 16);
+  return g_string_free(key, FALSE);
+}
