@@ -1,5 +1,8 @@
-/* change_feed.c - see change_feed.h. Safe across threads: `order` is held while the watcher is
- * called and while it is exchanged, `lock` guards the queue; order before lock. */
+/* change_feed.c - a thread-safe queue that delivers changes to the watcher in order.
+ *
+ * The mutex `order` is held while the watcher is called or replaced. The mutex `lock` protects
+ * the queue. A thread that needs both takes `order` first.
+ */
 #include "cluster/change_feed.h"
 
 #include <pthread.h>
@@ -13,11 +16,11 @@ typedef struct {
 
 struct QfsChangeFeed {
   pthread_mutex_t order;
-  QfsChangeFunc func; /* order */
-  gpointer user_data; /* order */
-  gint watched;       /* atomic: func is not NULL */
+  QfsChangeFunc func; /* The watcher, or NULL. Protected by the mutex `order`. */
+  gpointer user_data; /* Argument for the watcher. Protected by the mutex `order`. */
+  gint watched;       /* TRUE while a watcher is set. Accessed atomically. */
   pthread_mutex_t lock;
-  GQueue queue; /* lock: Entry */
+  GQueue queue; /* Undelivered changes (Entry). Protected by `lock`. */
 };
 
 const char *qfs_change_kind_name(QfsChangeKind kind) {

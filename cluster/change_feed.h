@@ -1,18 +1,18 @@
-/* change_feed.h - what watchers are told of one acknowledged change, and the way from the
- * coordinator to them.
+/* change_feed.h - describes acknowledged changes, and delivers them from the coordinator to the
+ * watcher.
  *
- * Owns: the order of changes between the coordinator, which tells them one at a time, and the
- * watcher, which is called by whatever thread comes first. Leaves to others: what is a change
- * (op.c), what is done with it (fs/control/events.h).
+ * The coordinator pushes changes into the feed one at a time. The first thread that calls
+ * qfs_change_feed_deliver passes them to the watcher in the same order. The rules in
+ * cluster/files/ decide which changes there are, and fs/control/events.h consumes them.
  *
- * Invariants
- *  W1. The watcher is called once per change, in the order of acknowledgement, one call at a time,
- *      with no lock of the coordinator held.
- *  W2. A thread that delivers before it answers a request has thereby delivered that request's
- *      change.
- *  W3. After qfs_change_feed_watch has returned the former watcher is not called any more.
+ * Invariants:
+ * - W1. The watcher is called once per change, in the order of acknowledgement. Calls never
+ *   overlap, and no lock of the coordinator is held during a call.
+ * - W2. If a thread calls qfs_change_feed_deliver before it answers a request, the watcher has
+ *   received that request's change before the answer.
+ * - W3. The previous watcher is never called after qfs_change_feed_watch has returned.
  *
- * Threading: any thread. The watcher must not block and not call the engine.
+ * Threading: any thread may call these functions. The watcher must not block or call the engine.
  */
 #pragma once
 
@@ -21,46 +21,53 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_CHANGE_NONE, /* nothing that anybody is told of */
-  QFS_CHANGE_PUT,  /* a value was made, replaced, written to or truncated */
-  QFS_CHANGE_ATTR, /* mode, owner, times, attributes, and nothing else */
+  QFS_CHANGE_NONE, /* The change is not reported to watchers. */
+  QFS_CHANGE_PUT,  /* A value was created, replaced, written to or truncated. */
+  QFS_CHANGE_ATTR, /* Only the mode, owner, times or extended attributes changed. */
   QFS_CHANGE_MKDIR,
   QFS_CHANGE_SYMLINK,
-  QFS_CHANGE_MKNOD,  /* a fifo, socket or device */
-  QFS_CHANGE_DELETE, /* also of a directory, and of what was absent but is remembered as deleted */
+  QFS_CHANGE_MKNOD, /* A FIFO, socket or device was created. */
+  /* A file or directory was deleted, or a tombstone was written for an absent key. */
+  QFS_CHANGE_DELETE,
   QFS_CHANGE_RENAME,
-  QFS_CHANGE_LINK, /* another name */
+  QFS_CHANGE_LINK, /* A hard link was created. */
 } QfsChangeKind;
 
 typedef struct {
   QfsChangeKind kind;
-  /* the new version; DELETE: the tombstone; RENAME: under its new key; LINK: the new name. Of a
-   * file with several names it is at the file's own key: see record.h */
+  /* The new version. This is the tombstone for a delete, the record under its new key for a
+   * rename, and the new name for a link. For other changes to a file with hard links, it is the
+   * record at the file's own key (see record.h). */
   const QfsRecord *record;
-  /* RENAME; LINK: a name that it had before, or the file's own key; changes of a file with several
-   * names: the one that was given, or NULL; else NULL */
+  /* For a rename, the old key. For a link, an existing name of the file or the file's own key.
+   * For other changes to a file with hard links, the name used in the request, if any. Otherwise
+   * NULL. */
   const char *former_key;
-  /* of a shared store: the records of the directories above both keys, as the writer knew them; of
-   * a very deep tree only the nearest ones. Else NULL */
+  /* In a multi-host store, the records of the directories above both keys, as the writer saw
+   * them. For a very deep tree only the nearest directories are included. NULL in other stores. */
   GPtrArray *directories;
 } QfsChange;
 
 typedef void (*QfsChangeFunc)(const QfsChange *change, gpointer user_data);
 
-const char *qfs_change_kind_name(QfsChangeKind kind); /* "put"; static */
-QfsChangeKind qfs_change_of_making(QfsKind kind);     /* of a new name that leads to such a thing */
+/* Returns the name of a change kind, such as "put", as a static string. */
+const char *qfs_change_kind_name(QfsChangeKind kind);
+/* Returns the change kind that reports the creation of a file of the given kind. */
+QfsChangeKind qfs_change_of_making(QfsKind kind);
 
 typedef struct QfsChangeFeed QfsChangeFeed;
 
+/* Creates an empty feed without a watcher. */
 QfsChangeFeed *qfs_change_feed_new(void);
-/* accepts NULL; what was not delivered is dropped */
+/* Frees the feed and drops any undelivered changes. Accepts NULL. */
 void qfs_change_feed_free(QfsChangeFeed *feed);
-/* `func` NULL: nobody watches. Not from inside the watcher. */
+/* Sets the watcher, or removes it if `func` is NULL. The watcher itself must not call this
+ * function. */
 void qfs_change_feed_watch(QfsChangeFeed *feed, QfsChangeFunc func, gpointer user_data);
-/* One caller at a time; takes references. FALSE: nobody watches, and nothing was done. */
+/* Queues a copy of `change` for delivery. Returns FALSE and queues nothing if there is no
+ * watcher. Only one thread at a time may push. */
 gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change);
-/* Calls the watcher with all that was pushed and not yet delivered; waits for another thread that
- * is at it. */
+/* Calls the watcher for every queued change. Blocks while another thread is delivering. */
 void qfs_change_feed_deliver(QfsChangeFeed *feed);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* engine.c - what all engines share; see engine.h. Pure, no state. */
+/* engine.c - stateless helpers that both engines use: the error domain, and freeing a status. */
 #include "cluster/engine.h"
 
 GQuark qfs_engine_error_quark(void) {

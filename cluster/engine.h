@@ -1,11 +1,15 @@
-/* engine.h - the store as fs/ and other users in the process see it.
+/* engine.h - the interface through which fs/ and other code in the process use a store.
  *
- * Owns: the set of operations that every engine offers. Two engines: the embedded cluster
- * (qfs_engine_open_embedded) and etcd (qfs_engine_open_etcd).
- * Threading: any thread may call anything except close. submit never blocks on nodes (unless
- * request->run_inline allows it to do their work): it returns when the request is answered or
- * queued; a hot get is answered inside submit by the calling thread. Nothing here calls `done` with
- * a lock held.
+ * This header defines the operations that every engine offers, and the status that it reports.
+ * There are two engines: the embedded engine (qfs_engine_open_embedded) and the etcd engine
+ * (qfs_engine_open_etcd).
+ *
+ * Threading: any thread may call any operation, but `close` must not run concurrently with
+ * another one. `submit` returns when the request is answered or queued. It never waits for
+ * nodes, although request->run_inline may let it do their work. A GET of frequently used data is
+ * answered inside `submit` by the calling thread. An engine never calls `done` with a lock held.
+ *
+ * Errors: a request reports a QfsStatus, and opening a store reports a GError.
  */
 #pragma once
 
@@ -19,197 +23,251 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  char *store;                    /* directory of the store */
-  guint nodes;                    /* N, 1..QFS_NODES_MAX */
-  guint replicas;                 /* K, 1..N */
-  char *node_dirs[QFS_NODES_MAX]; /* NULL: store/node-I */
-  gboolean sync;                  /* every put is durable before it is acknowledged */
-  guint timeout_ms;               /* deadline of a request */
+  char *store;    /* Directory that contains the store. */
+  guint nodes;    /* Number of nodes (N), from 1 to QFS_NODES_MAX. */
+  guint replicas; /* Number of replicas of each key (K), from 1 to N. */
+  /* Directory of each node. NULL selects the default, STORE/node-I. */
+  char *node_dirs[QFS_NODES_MAX];
+  gboolean sync;    /* Make every write durable before acknowledging it. */
+  guint timeout_ms; /* Time limit for one request. */
   guint tombstone_grace_s;
-  guint scrub_period_s; /* 0: only by command */
-  guint history_s;      /* automatic moments are kept for so long; 0: none are made */
-  guint moment_step_ms; /* ... and are so far apart */
-  guint64 size_max;     /* bytes that all values may take, of one copy each; 0: as many as fit */
-  gboolean faults;      /* fault injection allowed */
-  gboolean existing;    /* no store is to be made; for the embedded engine the caller checks that */
-  /* the store is deleted when the process ends, which has no other one: nothing is synced */
+  guint scrub_period_s; /* Interval between automatic scrubs. 0 disables them. */
+  guint history_s;      /* How long automatic snapshots are kept. 0 disables them. */
+  guint moment_step_ms; /* Interval between automatic snapshots. */
+  /* Quota for the total size of all values in bytes, counting one replica of each. 0 means no
+   * quota. */
+  guint64 size_max;
+  gboolean faults; /* Allow fault injection. */
+  /* Open only an existing store, and never create one. For the embedded engine, the caller
+   * enforces this. */
+  gboolean existing;
+  /* The store is deleted when the process exits, so nothing is synced to disk. The process must
+   * not have another store open. */
   gboolean temporary;
-  QfsEtcdConfig etcd; /* that engine also uses timeout_ms and tombstone_grace_s */
+  /* Settings of the etcd engine, which also uses timeout_ms and tombstone_grace_s. */
+  QfsEtcdConfig etcd;
 } QfsEngineConfig;
 
 typedef enum {
-  QFS_NODE_STATE_DOWN,    /* closed by command */
-  QFS_NODE_STATE_CRASHED, /* closed by command, without settling */
+  QFS_NODE_STATE_DOWN,    /* The node was shut down by a command. */
+  QFS_NODE_STATE_CRASHED, /* The node was stopped by a command, without syncing its data. */
   QFS_NODE_STATE_OPENING,
-  QFS_NODE_STATE_CATCHING_UP, /* progress in percent */
+  QFS_NODE_STATE_CATCHING_UP, /* The node is copying the versions that it missed. */
   QFS_NODE_STATE_REBUILDING,
-  QFS_NODE_STATE_UP,      /* in sync */
-  QFS_NODE_STATE_FAILED,  /* reason */
-  QFS_NODE_STATE_EVICTED, /* closed and given up; comes up empty */
+  QFS_NODE_STATE_UP,     /* The node is in sync. */
+  QFS_NODE_STATE_FAILED, /* The node has failed; `reason` in its status gives the cause. */
+  /* The node is closed and its data is considered lost. It restarts empty. */
+  QFS_NODE_STATE_EVICTED,
 } QfsNodeState;
 
 #define QFS_BEHIND_MAX 100000
 
 typedef struct {
   QfsNodeState state;
-  guint progress; /* percent, for CATCHING_UP and REBUILDING */
-  /* ... of the others' replicas, first chunks; 0: it has not begun, or is done */
+  guint progress; /* Progress of a catch-up or rebuild, in percent. */
+  /* Rows that a catch-up or rebuild has read from the other replicas, and rows that it has to
+   * read in total. Chunks are read first. Both are 0 unless copying is in progress. */
   QfsRows read, to_read;
-  gint64 left_s;    /* ... seconds that it will take, about; -1: it cannot be told */
-  char *reason;     /* for FAILED, else NULL */
-  char *quarantine; /* why a damaged replica lies beside its present one; NULL: none does */
+  gint64 left_s; /* Estimated seconds until the catch-up or rebuild finishes, or -1 if unknown. */
+  char *reason;  /* Why the node has failed, or NULL if it has not. */
+  /* Why a damaged replica was quarantined next to the node's current one, or NULL if there is no
+   * quarantined replica. */
+  char *quarantine;
   char *dir;
   gboolean in_sync;
-  gboolean is_full;          /* its disk had no space for new values, at its last report */
-  gboolean is_nearly_full;   /* ... none for long writes */
-  gboolean is_irreplaceable; /* the other disks lack the room to take its place */
-  guint64 lag;               /* operations sent and not yet acknowledged */
-  /* keys of which it lacks the newest version, QFS_BEHIND_MAX at most; -1: it is not known */
+  gboolean is_full;        /* At the node's last report, its disk had no space for new values. */
+  gboolean is_nearly_full; /* At the node's last report, its disk had no space for large writes. */
+  /* The other disks do not have enough space to take over this node's data. */
+  gboolean is_irreplaceable;
+  guint64 lag; /* Number of operations sent to the node and not yet acknowledged. */
+  /* Number of keys whose newest version the node lacks, capped at QFS_BEHIND_MAX, or -1 if
+   * unknown. */
   gint64 behind;
-  guint64 answer_us, read_us; /* usual time of a request, and of a direct read */
-  QfsReplicaStats replica;    /* as of the node's last report */
+  /* Typical latency of a request to the node, and of a direct read of its replica. */
+  guint64 answer_us, read_us;
+  QfsReplicaStats replica; /* Statistics of the replica from the node's last report. */
 } QfsNodeStatus;
 
-/* What happened since the start. */
+/* Event counters since the engine was opened. */
 typedef struct {
   guint64 puts, gets, deletes, renames;
-  guint64 acknowledged;       /* of puts, deletes and renames */
-  guint64 timed_out, refused; /* of these and of syncs */
-  /* by QfsMessageType; repeats count */
+  guint64 acknowledged; /* Puts, deletes and renames that were acknowledged. */
+  /* Puts, deletes, renames and syncs that timed out, and that were refused. */
+  guint64 timed_out, refused;
+  /* Message counts indexed by QfsMessageType, including retransmissions. */
   guint64 sent[QFS_MESSAGE_TYPES], received[QFS_MESSAGE_TYPES];
   guint64 tombstones_collected;
-  guint64 chunks_reclaimed; /* chunk rows that no record had */
-  guint64 node_reads;       /* direct reads of replicas, which are no messages */
-  guint64 hedged;           /* direct reads that were sent to another node because one was late */
-  guint64 written_back; /* versions that a read found at too few nodes and wrote to a majority */
-  guint64 bad_records, bad_chunks; /* rows that did not match their checksum */
-  /* rows that were replaced by a good copy, or taken away; those of replicas that were rebuilt
-   * because of damage as well */
+  guint64 chunks_reclaimed; /* Chunk rows that were removed because no record referred to them. */
+  guint64 node_reads;       /* Direct reads of replicas, which are not counted as messages. */
+  guint64 hedged; /* Direct reads that were repeated on another node because the first was slow. */
+  /* Versions that a read found on too few nodes and wrote back to a majority. */
+  guint64 written_back;
+  guint64 bad_records, bad_chunks; /* Rows that did not match their checksum. */
+  /* Bad rows that were replaced with a good copy or removed, including the rows of replicas that
+   * were rebuilt because of corruption. */
   guint64 repaired_records, repaired_chunks;
-  guint64 lost_rows;          /* bad rows for which there was no good copy */
-  guint64 quarantined;        /* replicas that could not be used and were kept under another name */
-  guint64 rebuilt;            /* replicas that were found unusable and wiped, to be copied anew */
-  guint64 lost_values;        /* removed because their data was only at evicted nodes */
-  guint64 remade_directories; /* that were lost, and made anew for what is in them */
-  guint64 copied_records, copied_chunks; /* to nodes that caught up or took over */
-  guint64 strays_removed;                /* rows removed from nodes that do not own them */
+  guint64 lost_rows;   /* Bad rows for which no good copy existed. */
+  guint64 quarantined; /* Unusable replicas that were set aside under another name. */
+  guint64 rebuilt;     /* Unusable replicas that were wiped so that they could be rebuilt. */
+  /* Values that were removed because their data existed only on evicted nodes. */
+  guint64 lost_values;
+  /* Lost directories that were recreated because they still had entries. */
+  guint64 remade_directories;
+  /* Rows copied to nodes that were catching up or taking over keys. */
+  guint64 copied_records, copied_chunks;
+  guint64 strays_removed; /* Rows removed from nodes that are not replicas of their keys. */
 } QfsEngineCounters;
 
 typedef struct {
   guint nodes, replicas, write_quorum;
   guint64 epoch;
-  gboolean quorum;       /* writes are possible */
-  gboolean recovering;   /* start is not finished */
-  QfsNodeSet waited_for; /* nodes that are to return with their files, or to be evicted */
-  char *waits_for;       /* their names; NULL: none */
-  guint64 value_bytes;   /* that all values take, of one copy each, without holes */
-  guint64 size_max;      /* what they may come to, by configuration; 0: as many as fit */
-  /* a write that adds so many bytes was refused for that, and would be again; 0: none */
+  gboolean quorum;     /* The store can accept writes. */
+  gboolean recovering; /* Startup recovery has not finished. */
+  /* Nodes that must come back with their files, or be evicted, before the store can proceed. */
+  QfsNodeSet waited_for;
+  /* Names of the nodes that the store is waiting for, or NULL if there are none. */
+  char *waits_for;
+  /* Total size of all values, counting one replica of each and excluding holes. */
+  guint64 value_bytes;
+  guint64 size_max; /* Configured quota for the total size of all values. 0 means no quota. */
+  /* Number of bytes that a write tried to add when the quota refused it, if that write would
+   * still be refused. Otherwise 0. */
   guint64 size_lacks;
-  guint64 unsettled; /* versions not yet on stable storage on all holders */
+  /* Number of versions that are not yet on stable storage on all their replicas. */
+  guint64 unsettled;
   QfsEngineCounters count;
-  guint nodes_in_force; /* N; `nodes` counts those that come or go, too */
-  /* each key has its replicas on `replicas` of these nodes, but for those that are not in sync */
+  /* Number of nodes in the current configuration (N). The field `nodes` also counts nodes that
+   * are being added or removed. */
+  guint nodes_in_force;
+  /* The nodes among which the keys are placed. Each key is stored on `replicas` of these nodes,
+   * except that nodes which are not in sync may lack it. */
   QfsNodeSet placed;
-  gboolean resizing; /* to these: */
+  gboolean resizing; /* The store is being resized to wanted_nodes and wanted_replicas. */
   guint wanted_nodes, wanted_replicas;
-  guint resize_progress;         /* percent of the step under way */
-  char *resize_waits_for;        /* NULL: it goes on */
-  gboolean tombstone_gc_running; /* or asked for and waiting; reclaiming by command, too */
-  /* collecting tombstones waits for this; NULL: for nothing but its time */
+  guint resize_progress;  /* Progress of the current resize step, in percent. */
+  char *resize_waits_for; /* What the resize is waiting for, or NULL if it is making progress. */
+  /* Tombstone collection is running or pending, or a command is reclaiming chunks. */
+  gboolean tombstone_gc_running;
+  /* What tombstone collection is waiting for, or NULL if it is only waiting for its scheduled
+   * time. */
   char *tombstone_gc_waits_for;
-  gint64 tombstone_gc_last_ms;       /* wall clock of the end of the last run; 0: none yet */
-  guint64 tombstone_gc_last_removed; /* tombstones that it collected */
-  gboolean scrub_running;            /* or waiting */
-  gboolean scrub_wanted;             /* by command */
-  gboolean scrub_verifies;     /* it reads all data (scrub), or only compares versions (repair) */
-  const char *scrub_waits_for; /* static; NULL: for nothing */
-  guint scrub_progress;        /* percent */
-  guint64 scrub_runs;          /* that came to their end since the start */
-  gint64 scrub_last_ms;        /* wall clock of the end of the last one; 0: none yet */
-  gint64 scrubbed_ms;          /* the same of the last scrub, also of earlier mounts */
+  /* Wall-clock time at which the last tombstone collection finished, or 0 if none has. */
+  gint64 tombstone_gc_last_ms;
+  guint64 tombstone_gc_last_removed; /* Number of tombstones that the last collection removed. */
+  gboolean scrub_running;            /* A scrub is running or waiting to run. */
+  gboolean scrub_wanted;             /* A command has requested a scrub. */
+  /* TRUE if the scrub reads all data, and FALSE if it only compares versions (the `repair`
+   * command). */
+  gboolean scrub_verifies;
+  const char *scrub_waits_for; /* Static text that says what the scrub is waiting for, or NULL. */
+  guint scrub_progress;        /* Progress of the current scrub, in percent. */
+  guint64 scrub_runs;          /* Number of scrubs completed since the engine was opened. */
+  /* Wall-clock time at which the last scrub or repair pass of this mount finished, or 0 if none
+   * has. */
+  gint64 scrub_last_ms;
+  /* Wall-clock time at which the last scrub that verified all data finished, including scrubs of
+   * earlier mounts. */
+  gint64 scrubbed_ms;
   gboolean scrub_last_verified;
-  /* rows that it found bad; that were repaired meanwhile */
+  /* Number of bad rows that the last scrub found, and number of rows repaired while it ran. */
   guint64 scrub_last_bad, scrub_last_repaired;
-  guint64 scrub_last_lost;       /* for which there is no good copy */
-  guint lost_files;              /* files with data of which no good copy is left */
-  char **lost_names;             /* their paths, as far as these are known; NULL: not told */
-  guint64 chunk_gc_last_removed; /* chunk rows that the last run of reclaiming discarded */
-  guint64 chunk_gc_runs; /* that looked at all chunk rows and are settled, since the start */
-  GArray *moments; /* QfsMoment that can be read; NULL: they are not known, or there is no past */
+  guint64 scrub_last_lost; /* Number of rows for which the last scrub found no good copy. */
+  guint lost_files;        /* Number of files that contain data with no good copy left. */
+  /* Known paths of the files with lost data, or NULL if they are not reported. */
+  char **lost_names;
+  guint64 chunk_gc_last_removed; /* Number of chunk rows that the last chunk collection removed. */
+  /* Number of chunk collections since the engine was opened that scanned all chunk rows and
+   * whose removals are durable. */
+  guint64 chunk_gc_runs;
+  /* The readable snapshots (QfsMoment), or NULL if they are unknown or the engine keeps no
+   * history. */
+  GArray *moments;
   guint history_s;
-  /* bytes of past versions, of one copy each: those that snapshots need, and all others */
+  /* Bytes used by historical versions, counting one replica of each. The first field counts the
+   * versions that named snapshots need, and the second counts all others. */
   guint64 snapshots_room, history_room;
-  gboolean past_is_collecting; /* moments have ended, and their room is not yet free */
+  /* Snapshots were removed, and their disk space has not been freed yet. */
+  gboolean past_is_collecting;
   char store[37];
-  char *store_dir; /* NULL in an engine without */
-  /* data may have been lost for good when these were, and nobody has seen that yet */
+  char *store_dir; /* Directory of the store, or NULL if the engine has none. */
+  /* Nodes whose loss may have destroyed data permanently. The set is reported until an operator
+   * acknowledges the loss. */
   QfsNodeSet given_up;
-  gint64 given_up_ms; /* wall clock: since then */
-  /* why the store's own files are gone from there, and not written again; NULL: they are there */
+  gint64 given_up_ms; /* Wall-clock time since which the possible data loss has been reported. */
+  /* Why the store's own files are missing from its directory and are not being rewritten, or
+   * NULL if they are present. */
   char *store_fault;
-  QfsNodeStatus node[QFS_NODES_MAX]; /* node i-1 */
-  QfsSharedStatus *shared;           /* of a shared store, which has no nodes; else NULL */
+  QfsNodeStatus node[QFS_NODES_MAX]; /* Status of each node. Node i is at index i - 1. */
+  /* Status of a multi-host store, which has no nodes. NULL for other stores. */
+  QfsSharedStatus *shared;
 } QfsEngineStatus;
 
 typedef struct QfsEngine QfsEngine;
 
 typedef struct {
+  /* Starts a request. The engine owns the request until it calls request->done. */
   void (*submit)(QfsEngine *engine, QfsRequest *request);
-  /* Nodes go on with what the calling thread submitted with QFS_INLINE_BATCH, mostly in this
-   * thread. NULL in an engine that does not batch. */
+  /* Lets the nodes process the requests that the calling thread submitted with QFS_INLINE_BATCH,
+   * usually in the calling thread. NULL if the engine does not batch requests. */
   void (*release)(QfsEngine *engine);
-  /* A snapshot that touches no replica and never blocks on one; free with
-   * qfs_engine_status_free. */
+  /* Returns a copy of the engine's current status without accessing or waiting for any replica.
+   * The caller frees it with qfs_engine_status_free. */
   QfsEngineStatus *(*status)(QfsEngine *engine);
-  /* While pinned, the chunks of `object` are not dropped though their record was replaced or
-   * removed. Counts; a zero object is ignored. Pin between the GET that gave the record and the
-   * first READ. */
+  /* Prevents the chunks of `object` from being deleted, even if their record is replaced or
+   * removed, until a matching `unpin`. Pins are counted, and a zero object is ignored. Pin an
+   * object between the GET that returned its record and the first READ. */
   void (*pin)(QfsEngine *engine, QfsObjectId object);
   void (*unpin)(QfsEngine *engine, QfsObjectId object);
   /* Drops a staged object that will not be published. */
   void (*discard)(QfsEngine *engine, QfsObjectId object);
-  /* Injected faults of the links; an engine without such has NULL for both. Editing is for engines
-   * that were opened with `faults` only. `edit` is called once, before return. */
+  /* These two operations read and edit the faults injected into the links to the nodes. Both are
+   * NULL if the engine has no fault injection. Editing requires that the engine was opened with
+   * `faults`. edit_links calls `edit` once before it returns. */
   void (*read_links)(QfsEngine *engine, QfsLinks *out);
   void (*edit_links)(QfsEngine *engine, QfsLinksEdit edit, gpointer user_data);
-  /* `func` is told every change that is acknowledged from now on (W1, W2; before the request is
-   * answered), until another is given; NULL: none. A change whose request ended QFS_UNKNOWN is told
-   * if it is applied after all. NULL in an engine without. */
+  /* Sets the watcher, or removes it if `func` is NULL. The watcher is called once for each
+   * change that is acknowledged from now on, in order and before the request is answered. A
+   * change whose request ended with QFS_UNKNOWN is reported if it is applied later. This
+   * operation is NULL if the engine does not support watching. */
   void (*watch)(QfsEngine *engine, QfsChangeFunc func, gpointer user_data);
-  /* Calls `inspect` in this thread with a read connection of the replica of `node`,
-   * 1..config.nodes, whatever the coordinator thinks of that node and its links. QFS_NO_QUORUM: it
-   * is closed; QFS_IO: *out_reason (newly allocated). NULL in an engine without replicas of its
-   * own. */
+  /* Calls `inspect` in the calling thread with a read connection to the replica of `node` (1 to
+   * config.nodes), regardless of the coordinator's view of that node and its links. Returns
+   * QFS_NO_QUORUM if the node is closed, or QFS_IO with a newly allocated message in
+   * *out_reason. This operation is NULL if the engine has no replicas of its own. */
   QfsStatus (*inspect)(QfsEngine *engine, guint node, QfsReaderFunc inspect, gpointer user_data,
                        char **out_reason);
-  /* The nodes that own `key` or stand in for an owner now. NULL where inspect is. */
+  /* Returns the nodes that are currently replicas of `key`, including temporary stand-ins. This
+   * operation is NULL if the engine has no replicas of its own. */
   QfsNodeSet (*holders)(QfsEngine *engine, const char *key);
-  /* A number to compare with an earlier one: while it stays the same, an answer to a GET that was
-   * asked for under it, and to whose key no change was told since (`watch`, QfsEngineWatch, own
-   * requests), is what a GET would still answer. 0, or NULL in an engine without: ask. Never
-   * blocks. */
+  /* Returns a generation number for validating cached GET results, without blocking. A cached
+   * result is still current if the number has not changed since the GET was submitted, and no
+   * change of its key was reported by `watch`, by QfsEngineWatch or by the caller's own
+   * requests. If the number is 0 or this operation is NULL, the caller must repeat the GET. */
   guint64 (*validity)(QfsEngine *engine);
-  /* A number for a file that is about to be made (QfsRequest.number), never given before; 0: none
-   * can be had now. */
+  /* Allocates a never-used number for a file that is about to be created (QfsRequest.number).
+   * Returns 0 if no number is available at present. */
   guint64 (*number)(QfsEngine *engine);
-  /* Somebody has seen what status.given_up tells: it is told no more. NULL in an engine without. */
+  /* Acknowledges the possible data loss shown in status.given_up, so that it is no longer
+   * reported. NULL if the engine does not track such losses. */
   gboolean (*forget_loss)(QfsEngine *engine, GError **error);
-  /* Settles what can be settled within `timeout_ms`, stops all threads, frees the engine. Call
-   * once, when no request is under way or all are to be cut off (they end with QFS_UNKNOWN). FALSE:
-   * threads are kept by disks that do not answer. The store is closed and unlocked without them,
-   * and the process is to end soon. */
+  /* Makes as much data durable as possible within `timeout_ms`, stops all threads and frees the
+   * engine. Call it once. Requests that are still in progress are aborted with QFS_UNKNOWN.
+   * Returns FALSE if some threads are stuck on unresponsive disks. The store is then closed and
+   * unlocked without them, and the process should exit soon. */
   gboolean (*close)(QfsEngine *engine, guint timeout_ms);
 
-  /* Only the engine of a shared store has these (multihost.h). */
+  /* Only the engine of a multi-host store has the following operations (multihost.h). */
 
-  /* Sets the listener; NULL: none. On return the former one is not called any more. */
+  /* Sets the listener for changes made by other hosts, or removes it if `func` is NULL. The
+   * previous listener is never called after this operation returns. */
   void (*listen)(QfsEngine *engine, QfsForeignFunc func, gpointer user_data);
-  /* Was the caller told of all changes of `key` that a system call has to see which began at
-   * `since_us` (as in QfsRequest)? Negative: no, submit a GET. Else yes; and that stays so for
-   * so many microseconds, for which the kernel may keep it. Takes only a leaf lock. */
+  /* Checks whether the caller's cached state of `key` is current enough for a system call that
+   * began at `since_us` (see QfsRequest). A negative result means that the caller must submit a
+   * GET. Otherwise the caller has been notified of all relevant changes, and the result is the
+   * number of microseconds for which the kernel may cache the key. Takes only a leaf lock. */
   gint64 (*current_us)(QfsEngine *engine, const char *key, gint64 since_us);
-  /* Has this host lost a lock on the file of this number? Takes only a leaf lock. */
+  /* Returns TRUE if this host has lost a file lock on the file with the given number. Takes only
+   * a leaf lock. */
   gboolean (*has_lost_lock)(QfsEngine *engine, guint64 number);
 } QfsEngineOps;
 
@@ -218,29 +276,37 @@ struct QfsEngine {
   QfsEngineConfig config;
 };
 
+/* Frees a status and everything that it owns. Accepts NULL. */
 void qfs_engine_status_free(QfsEngineStatus *status);
 
-/* What `key` last changed to although nobody asked through this engine's submit (recovery): caches
- * must forget it. Called without locks, from any thread. */
+/* Reports that `key` has changed without a submitted request, as happens during recovery, so
+ * that caches must invalidate the key. The engine calls this function from any thread, with no
+ * lock held. */
 typedef void (*QfsEngineWatch)(const char *key, gpointer user_data);
 
-/* Opens or creates the embedded store and returns when it serves (or when it serves as far as it
- * can: a store without a majority of its nodes opens and answers QFS_NO_QUORUM). Blocks. Fails,
- * changing nothing, on: bad configuration, a store locked by another process, another N or K than
- * the store has while it lacks a majority of its nodes, a newer format, a directory that can't be
- * made. Another N or K is reached in the background. Errors are one line, fit for standard
- * error. */
+/* Opens or creates an embedded store, and blocks until it serves requests. A store that lacks a
+ * majority of its nodes opens too, but answers QFS_NO_QUORUM. If the configured number of nodes
+ * or replicas differs from the store's, the store is resized in the background.
+ *
+ * Returns NULL with a one-line error message, and changes nothing, if:
+ * - the configuration is invalid, or a directory cannot be created;
+ * - another process has locked the store;
+ * - the store has a newer format;
+ * - a resize is requested while the store lacks a majority of its nodes.
+ */
 QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatch watch,
                                     gpointer watch_data, GError **error);
 
-/* Loads the etcd engine, and opens or creates the store of config->etcd. Blocks. Errors are one
- * line; QFS_ENGINE_ERROR_CONFIG: endpoints, certificates, login, rights or bucket are wrong. */
+/* Loads the etcd engine, and opens or creates the store described by config->etcd. Blocks. On
+ * failure, returns NULL with a one-line error message. QFS_ENGINE_ERROR_CONFIG means that the
+ * endpoints, certificates, login, permissions or bucket are wrong. */
 QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error);
 
-/* N and K of the store in directory `dir`, as its store.conf tells, or where that is gone its
- * nodes, in their usual places or in `node_dirs` (NULL: none is named), so that defaults can follow
- * an existing store. FALSE, outputs untouched: no store there, or its store.conf can't be read.
- * Takes no lock, changes nothing. */
+/* Reads the numbers of nodes and replicas of the store in `dir`, so that defaults can match an
+ * existing store. The numbers come from store.conf. If that file is missing they come from the
+ * nodes, which are looked for in their default directories or in `node_dirs` (may be NULL).
+ * Returns FALSE and leaves the outputs untouched if there is no store or its store.conf is
+ * unreadable. Takes no lock and changes nothing. */
 gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nodes,
                          guint *out_replicas);
 
@@ -252,9 +318,11 @@ typedef enum {
   QFS_ENGINE_ERROR_FAILED
 } QfsEngineError;
 
+/* Returns TRUE if other hosts can change the engine's store. */
 static inline gboolean qfs_engine_is_shared(const QfsEngine *engine) {
   return engine->ops->listen != NULL;
 }
+/* The following wrappers call the operations of the same name in QfsEngineOps. */
 static inline void qfs_engine_submit(QfsEngine *engine, QfsRequest *request) {
   engine->ops->submit(engine, request);
 }

@@ -1,9 +1,10 @@
-/* etcd_module.c - loads the etcd engine; see etcd_module.h. */
+/* etcd_module.c - finds and loads the shared library that contains the etcd engine. */
 #include "cluster/etcd_module.h"
 
 #include <dlfcn.h>
 
-/* Beside the program in a build directory; else PREFIX/lib/quorumfs for PREFIX/bin/quorumfs. */
+/* Returns the newly allocated path of the etcd module. In a build directory the module is next
+ * to the program. For a program installed in PREFIX/bin, it is in PREFIX/lib/quorumfs. */
 static char *find_module(GError **error) {
   g_autofree char *program = g_file_read_link("/proc/self/exe", error);
   if (program == NULL)
@@ -19,7 +20,8 @@ QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error) {
   g_autofree char *path = find_module(error);
   if (path == NULL)
     return NULL;
-  void *handle = dlopen(path, RTLD_NOW | RTLD_LOCAL); /* for good: its libraries start threads */
+  /* The module is never unloaded, because its libraries start threads. */
+  void *handle = dlopen(path, RTLD_NOW | RTLD_LOCAL);
   const QfsEtcdModule *module = handle != NULL ? dlsym(handle, "qfs_etcd_module") : NULL;
   if (module == NULL) {
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot load the etcd engine: %s",

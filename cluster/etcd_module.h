@@ -1,7 +1,8 @@
-/* etcd_module.h - what the module of the etcd engine exports to qfs_engine_open_etcd.
+/* etcd_module.h - the interface that the loadable etcd module exports to qfs_engine_open_etcd.
  *
- * The engine is a module so that no other use of the program loads its libraries. Program and
- * module share structures, so both must come from one build.
+ * The etcd engine is a separate module so that the program loads its libraries only when it
+ * mounts an etcd store. The program and the module share structure layouts, so both must come
+ * from the same build. Loading a module from another build fails with an error.
  */
 #pragma once
 
@@ -9,11 +10,13 @@
 
 #define QFS_ETCD_MODULE_FILE "quorumfs-etcd.so"
 
-/* A digest of the module's object files. The build compiles it into both. */
+/* A hash of the module's object files. It is compiled into both the program and the module, so
+ * that a mismatch can be detected. */
 extern const char qfs_etcd_build[];
 
 typedef struct {
-  const char *build; /* stays the first member in all versions */
+  /* The module's build hash. This must remain the first member in all versions. */
+  const char *build;
   QfsEngine *(*open)(const QfsEngineConfig *config, GError **error);
 } QfsEtcdModule;
 

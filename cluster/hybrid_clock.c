@@ -1,3 +1,4 @@
+/* hybrid_clock.c - issues strictly increasing timestamps that follow the wall clock. */
 #include "cluster/hybrid_clock.h"
 #include "storage/broken.h"
 
@@ -13,7 +14,8 @@ static guint64 at_wall(const QfsClock *clock, gint64 wall_ms) {
   return (ms << QFS_CLOCK_MS_SHIFT) | clock->id;
 }
 
-/* The smallest timestamp with our id above `last`. */
+/* Returns a timestamp with this clock's ID and the next counter value after the last timestamp
+ * issued. */
 static guint64 successor(const QfsClock *clock) {
   guint64 step = G_GUINT64_CONSTANT(1) << QFS_CLOCK_ID_BITS;
   return (clock->last & ~(step - 1)) + step + clock->id;
@@ -23,7 +25,8 @@ guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms) {
   guint64 next = MAX(at_wall(clock, wall_ms), BROKEN(clock_follows_wall) ? 0 : successor(clock));
   if (next > clock->ceiling)
     return 0;
-  g_assert(next > clock->last || BROKEN(clock_follows_wall)); /* K1 */
+  /* Timestamps must increase even if the wall clock goes backwards. */
+  g_assert(next > clock->last || BROKEN(clock_follows_wall));
   if (!BROKEN(timestamps_reused))
     clock->last = next;
   return next;

@@ -1,15 +1,18 @@
-/* hybrid_clock.h - hybrid logical clock in a u64.
+/* hybrid_clock.h - a hybrid logical clock with 64-bit timestamps.
  *
- * Source: Kulkarni et al., "Logical Physical Clocks", 2014, cut to one issuer: 42 bits of
- * milliseconds since 1970 (until the year 2109), 14 bits of counter, 8 bits of coordinator id.
+ * A timestamp consists of 42 bits of milliseconds since 1970 (enough until the year 2109), a
+ * 14-bit counter and an 8-bit coordinator ID. Source: Kulkarni et al., "Logical Physical
+ * Clocks", 2014, simplified to one issuer.
  *
- * Invariants
- *  K1. Every timestamp issued is greater than every one issued before, whatever the wall clock
- *      does.
- *  K2. No timestamp is issued above the ceiling; the ceiling is durable at a majority before it is
- *      raised here, and a new clock starts above it: so K1 holds across restarts.
- *  K3. Explicit timestamps of users never enter: one far in the future does not drag the clock
- *      along.
+ * Invariants:
+ * - K1. Every timestamp issued is greater than all earlier ones, even if the wall clock jumps.
+ * - K2. The clock issues no timestamp above its ceiling. The caller stores a new ceiling durably
+ *   on a majority of the nodes before raising it here, and a new clock starts above the stored
+ *   ceiling. Timestamps therefore also increase across restarts.
+ * - K3. Timestamps supplied by users never advance the clock, even if they are far in the
+ *   future.
+ *
+ * Threading: the caller must serialize access to a clock. No function blocks.
  */
 #pragma once
 
@@ -19,14 +22,17 @@
 #define QFS_CLOCK_ID_BITS 8
 
 typedef struct {
-  guint64 last;    /* greatest issued, or the floor at start */
-  guint64 ceiling; /* inclusive */
+  guint64 last;    /* The greatest timestamp issued so far, or the initial lower bound. */
+  guint64 ceiling; /* The greatest timestamp that the clock may issue. */
   guint id;
 } QfsClock;
 
-/* Starts above `floor`, with `ceiling` already durable. */
+/* Initializes a clock that issues timestamps above `floor` and up to `ceiling`. The ceiling must
+ * already be on stable storage. */
 void qfs_clock_init(QfsClock *clock, guint id, guint64 floor, guint64 ceiling);
-/* Next timestamp, or 0 when it would pass the ceiling: raise it first. */
+/* Returns the next timestamp, or 0 if it would exceed the ceiling. The caller must then raise
+ * the ceiling and try again. */
 guint64 qfs_clock_next(QfsClock *clock, gint64 wall_ms);
-/* The ceiling to make durable now so that it lasts `ahead_ms` from now. */
+/* Returns the ceiling that the caller should store so that the clock can run for another
+ * `ahead_ms` milliseconds. */
 guint64 qfs_clock_wanted_ceiling(const QfsClock *clock, gint64 wall_ms, guint ahead_ms);

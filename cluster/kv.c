@@ -1,4 +1,4 @@
-/* kv.c - see kv.h. */
+/* kv.c - stores a rule's decision (writes, events and answer) in a transaction. */
 #include "cluster/kv.h"
 
 static QfsRecord *ref_or_null(const QfsRecord *record) {

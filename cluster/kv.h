@@ -1,44 +1,49 @@
-/* kv.h - the door between the rules of files and an engine: transactions on ordered keys.
+/* kv.h - transactions on ordered keys: the interface between the file system rules and an
+ * engine.
  *
- * A rule (cluster/files/) says what a request means. It reads through a transaction, and leaves its
- * decision there: records to write, events for watchers, and the answer. An engine makes the
- * decision true, or does nothing. Rules know no nodes, locks or messages. Engines know no rename.
+ * A rule (cluster/files/) is a function that defines what a request means. It reads through a
+ * transaction and leaves its decision there: the records to write, the events for watchers, and
+ * the answer. The engine applies the whole decision or none of it. Rules know nothing about
+ * nodes, locks or messages, and engines know nothing about operations such as rename.
  *
- * A rule never waits. A question that the engine cannot answer at once returns FALSE, and the rule
- * returns without touching anything. The engine runs the rule again from its beginning when it has
- * the answer, and whenever an earlier answer has become wrong. So one engine can lock what is read
- * (replicas/requests/transaction.c), and another can compare it at the commit
- * (etcd/requests/transaction.c). Source: the retry loop of FoundationDB's transactions.
+ * A rule never waits. If the engine cannot answer a query immediately, the query returns FALSE
+ * and the rule returns without changing anything. The engine runs the rule again from the start
+ * when it has the answer, and whenever an earlier answer has become outdated. An engine can
+ * therefore lock what the rule reads (replicas/requests/transaction.c) or validate it at commit
+ * time (etcd/requests/transaction.c). Source: the retry loop of FoundationDB's transactions.
  *
- * An engine promises:
- *  T1. All answers to the last run of the rule hold at one moment, and the writes happen then.
- *  T2. All writes of a transaction happen, or none does. QFS_NO_QUORUM and QFS_NO_SPACE mean none;
- *      QFS_UNKNOWN may mean either.
- *  T3. A rule may be shown a version that is not acknowledged yet, so that appends follow each
- *      other without waiting. A decision without events counts only when that version is
- *      acknowledged.
- *  T4. Chunks are stored before the record that names them, and go when no record names them.
- *  T5. Watchers are told the events once, when the writes are acknowledged, before the answer.
+ * An engine guarantees:
+ * - T1. All answers given to the last run of the rule are true at one point in time, and the
+ *   writes take effect at that point.
+ * - T2. Either all writes of a transaction happen or none does. QFS_NO_QUORUM and QFS_NO_SPACE
+ *   mean that none happened. QFS_UNKNOWN may mean either.
+ * - T3. A rule may see a version that is not acknowledged yet, so that appends can be pipelined.
+ *   A decision without events takes effect only when that version is acknowledged.
+ * - T4. Chunks are stored before the record that refers to them, and are removed when no record
+ *   refers to them.
+ * - T5. Watchers receive each event once, after the writes are acknowledged and before the
+ *   request is answered.
  *
- * A rule promises:
- *  T6. It changes nothing but the transaction.
- *  T7. It asks in one order, so that locks cannot deadlock: names, the files that those lead to,
- *      the directory that it enters, the directory that is to be empty, ancestors. Questions with
- *      QFS_HOLD_NOTHING may come at any time.
- *  T8. A record that it writes wins over the version that it read (record.h R2).
+ * A rule guarantees:
+ * - T6. It modifies nothing except the transaction.
+ * - T7. It makes its queries in a fixed order, so that locks cannot deadlock: names, the files
+ *   that these names refer to, the directory that receives a new entry, the directory that must
+ *   be empty, and ancestors. Queries with QFS_HOLD_NOTHING are allowed at any time.
+ * - T8. Every record that it writes is newer than the version that it read, in the order of
+ *   qfs_record_compare.
  *
- * The past is optional (`has_past`, cluster/retention.h). An engine that has it promises:
- *  T9. A moment shows each transaction that was answered before the moment was asked for, and none
- *      that began after it was made. It shows a transaction whole, or not at all.
- *  T10. At request->moment, `get` answers with the version that the key had then, and always with
- *      the same. Only its time of last reading may be a later one. A version that was lost is
- *      QFS_IO.
- * An engine without answers QFS_UNSUPPORTED.
+ * History is optional (`has_past`, cluster/retention.h). An engine without history answers
+ * QFS_UNSUPPORTED. An engine with history guarantees:
+ * - T9. A snapshot contains every transaction that was answered before the snapshot was
+ *   requested, and no transaction that began after it was taken. It contains a transaction
+ *   completely or not at all.
+ * - T10. For the snapshot in request->moment, `get` always returns the version that the key had
+ *   at that time, except that its atime may be later. A lost version results in QFS_IO.
  *
- * What needs no rule, an engine serves as it is asked (engine.h): a range of keys, the chunks of a
- * version, staged chunks, a sync.
+ * An engine serves requests that need no rule directly (engine.h): listing keys, reading the
+ * chunks of a version, staging chunks, and syncing.
  *
- * Threading: one thread at a time uses a transaction. Nothing blocks.
+ * Threading: only one thread at a time may use a transaction. No function blocks.
  */
 #pragma once
 
@@ -48,94 +53,116 @@
 
 G_BEGIN_DECLS
 
-#define QFS_TXN_KEYS_MAX 4   /* two names and their files */
-#define QFS_TXN_WRITES_MAX 5 /* the same, and the key of a file that is kept without a name */
+/* A transaction reads at most two names and the two files that they link to. */
+#define QFS_TXN_KEYS_MAX 4
+/* A transaction writes at most two names, their two files, and the key that preserves an
+ * unlinked file. */
+#define QFS_TXN_WRITES_MAX 5
 #define QFS_TXN_EVENTS_MAX 2
 
 typedef struct QfsTxn QfsTxn;
 
-/* What has to stay true of a directory until the commit. */
+/* The condition on a directory that must remain true until the transaction commits. */
 typedef enum {
   QFS_HOLD_NOTHING,
-  QFS_HOLD_EXISTS, /* it is not removed; one directory a transaction */
-  QFS_HOLD_PARENT, /* it is not moved into another directory */
+  /* The directory is not removed. A transaction may require this of only one directory. */
+  QFS_HOLD_EXISTS,
+  QFS_HOLD_PARENT, /* The directory is not moved to another parent. */
 } QfsHold;
 
-/* The questions of a rule. FALSE: not now. Records are borrowed until the rule returns. A GET asks
- * `get`, of one key at a time, and `numbered` only, and nothing else asks `numbered`. */
+/* The queries that a rule can make of an engine. A query returns FALSE if the engine cannot
+ * answer yet. Returned records are borrowed until the rule returns. The rule for GET uses only
+ * `get`, with one key at a time, and `numbered`. No other rule uses `numbered`. */
 typedef struct {
-  /* The newest versions of `n` keys, one or two; a tombstone is one. NULL: the key has none. */
+  /* Reads the newest versions of `n` keys (one or two) into `out`. A result may be a tombstone,
+   * and is NULL if the key has no version. */
   gboolean (*get)(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out);
-  /* The file or directory of this number. NULL: there is none. */
+  /* Looks up the file or directory with the given number. *out is NULL if it does not exist. */
   gboolean (*numbered)(QfsTxn *txn, guint64 number, const QfsRecord **out);
-  /* The directory of this number. NULL: there is none, or it is the root and has no record yet. */
+  /* Looks up the directory with the given number. *out is NULL if the directory does not exist,
+   * or if it is the root and has no record yet. */
   gboolean (*directory)(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out);
-  /* Has the directory of this number nothing but tombstones? One directory a transaction. */
+  /* Sets *out to TRUE if the directory with the given number contains only tombstones. A
+   * transaction may check only one directory. */
   gboolean (*is_empty)(QfsTxn *txn, guint64 number, gboolean *out);
-  /* A timestamp of this host's clock, greater than all that it gave before. */
+  /* Issues a timestamp from this host's clock that is greater than all that the clock issued
+   * before. */
   gboolean (*timestamp)(QfsTxn *txn, guint64 *out);
-  /* A number that no file ever had. */
+  /* Allocates a file number that has never been used. */
   gboolean (*number)(QfsTxn *txn, guint64 *out);
-  /* The wall clock, in nanoseconds since 1970. */
+  /* Returns the wall-clock time in nanoseconds since 1970. */
   gint64 (*wall_ns)(QfsTxn *txn);
-  /* Makes `object` and `spans` of `record` name the chunks of txn->plan too. A record without an
-   * object gets a new one. Without a plan the object is a staged one. */
+  /* Updates the `object` and `spans` of `record` so that the record also refers to the chunks in
+   * txn->plan. A record without an object gets a new one. If there is no plan, the record's
+   * object is a staged object. */
   void (*name_chunks)(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
-  gboolean has_past; /* T10 */
+  gboolean has_past; /* TRUE if the engine keeps history and can read from snapshots. */
 } QfsTxnOps;
 
 typedef struct {
-  QfsRecord *base; /* the version that it replaces; NULL: none */
+  QfsRecord *base; /* The version that this write replaces, or NULL if there is none. */
   QfsRecord *record;
 } QfsTxnWrite;
 
 struct QfsTxn {
   const QfsTxnOps *ops;
-  const QfsRequest *request; /* valid while the rule runs */
+  const QfsRequest *request; /* The request being decided. Valid while the rule runs. */
 
-  /* The decision. The transaction owns all of it. */
-  QfsStatus status; /* other than QFS_OK: there are no writes */
+  /* The following fields hold the rule's decision. The transaction owns their memory. */
+  QfsStatus status; /* Result of the request. There are no writes unless it is QFS_OK. */
   guint n_writes, n_events;
   QfsTxnWrite writes[QFS_TXN_WRITES_MAX];
   QfsChange events[QFS_TXN_EVENTS_MAX];
-  QfsPlan *plan;       /* the chunks of the only write; the engine then counts its holes. Or NULL */
-  gboolean is_durable; /* answer when the writes are on stable storage */
-  gboolean is_promised; /* the write may take the space that full disks keep in reserve */
-  gboolean confirms;    /* no write, but `record` has to be as safe as a write would have been */
+  /* The chunks to store for the transaction's single write, or NULL. If there is a plan, the
+   * engine computes the size of the record's holes. */
+  QfsPlan *plan;
+  gboolean is_durable;  /* The engine must not answer until the writes are on stable storage. */
+  gboolean is_promised; /* The write may use the reserved space of a full disk. */
+  /* The transaction writes nothing, but the engine must ensure that the existing `record` is
+   * stored as safely as a new write would be. */
+  gboolean confirms;
 
-  /* The answer: outputs of QfsRequest. */
+  /* The following fields become the outputs of the QfsRequest. */
   QfsRecord *record, *replaced;
   gboolean superseded;
   guint64 superseded_by, offset;
 };
 
-/* ---- for rules ---- */
+/* ---- Functions for rules ---- */
 
+/* Reads the newest version of one key. Returns FALSE if the engine cannot answer yet. */
 static inline gboolean qfs_txn_get(QfsTxn *txn, const char *key, const QfsRecord **out) {
   return txn->ops->get(txn, &key, 1, out);
 }
-/* Writes `record`, which is taken over and returned as borrowed. `base` is what `get` told of its
- * key, or NULL if the key is new and nobody else can know it. */
+/* Adds a write of `record` to the transaction, which takes ownership and returns a borrowed
+ * pointer. `base` is the version that `get` returned for the key, or NULL if the key is new and
+ * no other transaction can know it. */
 QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record);
-/* Adds an event; the arguments are those of QfsChange, and are copied. */
+/* Adds an event for watchers to the transaction. The arguments are the fields of QfsChange, and
+ * the caller keeps ownership of them. */
 void qfs_txn_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key);
-/* Sets the records of the answer, once; either may be NULL. */
+/* Sets the records that the request returns. Either may be NULL. A rule calls this function at
+ * most once. */
 void qfs_txn_answer(QfsTxn *txn, const QfsRecord *record, const QfsRecord *replaced);
-/* Ends the request with `status`. Returns FALSE, as a question does that stops the rule. */
+/* Makes the request complete with `status`. Always returns FALSE, so that the caller stops the
+ * rule as it would for an unanswered query. */
 static inline gboolean qfs_txn_refuse(QfsTxn *txn, QfsStatus status) {
   txn->status = status;
   return FALSE;
 }
 
-/* ---- for engines ---- */
+/* ---- Functions for engines ---- */
 
-/* Forgets the decision: before each run of the rule, and with a NULL `request` at the end. */
+/* Discards the decision stored in the transaction. The engine calls this before each run of the
+ * rule, and once more with a NULL `request` to free the last decision. */
 void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request);
-/* Gives the request its outputs, but for the status. */
+/* Copies the answer from the transaction to the outputs of `request`, except for the status. */
 void qfs_txn_fill_in(const QfsTxn *txn, QfsRequest *request);
-/* The written record that names the object; NULL: none does. */
+/* Returns the record written by this transaction that refers to `object`, or NULL if there is
+ * none. */
 const QfsRecord *qfs_txn_owner_of(const QfsTxn *txn, QfsObjectId object);
-/* T4. Does write `i` replace the last record that names the object of its base? */
+/* Returns TRUE if write `i` replaces a record that has chunks, and no record written by the
+ * transaction refers to their object any more. The chunks are then garbage. */
 gboolean qfs_txn_drops_object(const QfsTxn *txn, guint i);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* multihost.c - see multihost.h. */
+/* multihost.c - the boot-time clock, and the status structure of a multi-host store. */
 #include "cluster/multihost.h"
 
 #include <time.h>

@@ -1,18 +1,21 @@
-/* multihost.h - what an engine adds to engine.h when other hosts change the same store.
+/* multihost.h - additions to engine.h for a store that several hosts change concurrently.
  *
- * The engine promises:
- *  S1. It tells the listener of every change that no answer to this host reports, in the order of
- *      the store. One thread calls the listener, the watcher and each `done`.
- *  S2. It tells the listener of a change before any answer shows that change. An answer may be
- *      older than what the listener was told since the request was submitted.
- *  S3. While this host has a read lease on a key, no other host shows or acknowledges a change of
- *      that key before the listener has returned.
+ * The listener is the callback through which the engine's user learns of changes by other hosts.
  *
- * The user of the engine promises:
- *  S4. It answers from its own memory only if `current_us` allows that. Else it sends a GET.
- *      One small request serves all GETs that wait, and confirms all other keys, too.
- *  S5. The listener only forgets, and never waits for a request. A new version is shown only after
- *      a request has answered with it: until then another host may still show the old one.
+ * The engine guarantees:
+ * - S1. It notifies the listener, in commit order, of every change that no answer to this host
+ *   reports. A single thread calls the listener, the watcher and every `done` callback.
+ * - S2. It notifies the listener of a change before any answer shows that change. An answer may
+ *   be older than a notification that was delivered after the request was submitted.
+ * - S3. While this host has a read lease on a key, no other host shows or acknowledges a change
+ *   of that key until this host's listener has returned.
+ *
+ * The user of the engine guarantees:
+ * - S4. It answers from its own cache only if `current_us` allows it, and otherwise sends a GET.
+ *   One small request to etcd serves all waiting GETs and also revalidates all other keys.
+ * - S5. The listener only invalidates caches, and never waits for a request. The user shows a
+ *   new version only after a request has returned it, because another host may show the old
+ *   version until then.
  */
 #pragma once
 
@@ -20,112 +23,143 @@
 
 G_BEGIN_DECLS
 
-/* Files that are open and have no name any more are at "/orphan/NUMBER". */
+/* A file that is still open after losing its last name is stored at the key "/orphan/NUMBER". */
 #define QFS_ORPHAN_DIR "/orphan"
 
-/* CLOCK_BOOTTIME in microseconds: it goes on while the machine is suspended. */
+/* Returns CLOCK_BOOTTIME in microseconds. That clock keeps running while the machine is
+ * suspended. */
 gint64 qfs_boottime_us(void);
 
-/* How a write changed the bytes of a value. Stored numbers: never renumber. */
+/* How a write changed the content of a value. These numbers are stored in etcd and must not
+ * change. */
 typedef enum {
-  QFS_FOREIGN_IN_PLACE = 0, /* or not at all */
-  QFS_FOREIGN_REPLACED = 1, /* it got all its bytes anew (QFS_WRITE_REPLACE) */
-  QFS_FOREIGN_PUT = 2,      /* the same, and readers keep the old ones (QFS_WRITE_PUT) */
+  QFS_FOREIGN_IN_PLACE = 0, /* The content was modified in place, or did not change. */
+  QFS_FOREIGN_REPLACED = 1, /* The whole content was replaced (QFS_WRITE_REPLACE). */
+  /* The whole content was replaced, and processes that have the file open keep the old content
+   * (QFS_WRITE_PUT). */
+  QFS_FOREIGN_PUT = 2,
 } QfsForeignKind;
 
-/* One key of a transaction. A record is NULL where the key had, or has, no file. */
+/* The change of one key in a transaction. `before` is NULL if the key had no file, and `after`
+ * is NULL if it has none now. */
 typedef struct {
   const char *key;
   const QfsRecord *before, *after;
-  /* `before` has its tail. That is so unless `after` is the same file with the same tail */
+  /* TRUE if `before` includes its inline data (the tail). The data can be missing only if
+   * `after` is the same file with the same tail. */
   gboolean is_whole;
   QfsForeignKind kind;
 } QfsForeignWrite;
 
-/* S1. The `n` keys of one transaction, borrowed. With n == 0 changes were missed: anything may have
- * changed. No lock is held: the listener may call the engine. */
+/* The listener, which receives the `n` changed keys of one transaction. The array is borrowed.
+ * If `n` is 0, changes were missed and any key may have changed. No lock is held, so the
+ * listener may call the engine. */
 typedef void (*QfsForeignFunc)(const QfsForeignWrite *writes, guint n, gpointer user_data);
 
-/* ---- locks: flock(2) and fcntl(2) ---- */
+/* ---- File locks: flock(2) and fcntl(2) ---- */
 
 typedef enum { QFS_LOCK_NONE, QFS_LOCK_SHARED, QFS_LOCK_EXCLUSIVE } QfsLockMode;
 
 typedef struct {
   QfsLockMode mode;
-  gboolean is_flock;   /* locks of flock(2) and of fcntl(2) never conflict with each other */
-  guint64 owner;       /* unique on this host */
-  guint64 first, last; /* bytes, both included */
-  guint32 pid;         /* 0: of another host */
+  /* TRUE for a flock(2) lock and FALSE for a fcntl(2) lock. The two kinds never conflict with
+   * each other. */
+  gboolean is_flock;
+  guint64 owner;       /* ID of the lock's owner, unique on this host. */
+  guint64 first, last; /* The locked byte range, inclusive. */
+  guint32 pid;         /* Process that holds the lock, or 0 if it runs on another host. */
 } QfsLock;
 
-/* ---- status ---- */
+/* ---- Status ---- */
 
 typedef struct {
   char *endpoint;
-  char *version; /* NULL: it has never answered */
-  char *fault;   /* why it does not answer; NULL: it does */
+  char *version; /* The member's etcd version, or NULL if it has never responded. */
+  char *fault;   /* Why the member does not respond, or NULL if it does. */
   gboolean is_leader, is_in_use;
-  gboolean lacks_leader; /* it runs */
-  gboolean denies;       /* it rejects this host's login, or the login has no right to the prefix */
+  gboolean lacks_leader; /* The member is running but has no Raft leader. */
+  /* The member rejects this host's login, or the user has no permission for the key prefix. */
+  gboolean denies;
   guint64 answer_us;
 } QfsMemberStatus;
 
 typedef struct {
-  char *name; /* "HOSTNAME:MOUNTPOINT" */
+  char *name; /* Name of the mount, as "HOSTNAME:MOUNTPOINT". */
   gboolean is_this;
-  gboolean is_awaited; /* a change has waited for over a second until this host forgets */
+  /* A change has waited for more than a second for this host to invalidate its cache. */
+  gboolean is_awaited;
   guint read_leases, locked_files;
 } QfsHostStatus;
 
 typedef struct {
-  GArray *members; /* QfsMemberStatus */
-  GArray *hosts;   /* QfsHostStatus */
+  GArray *members; /* The etcd members, as an array of QfsMemberStatus. */
+  GArray *hosts;   /* The hosts that have mounted the store, as an array of QfsHostStatus. */
   guint64 revision;
-  gint64 lease_left_ms; /* 0: this host has no session */
-  /* bytes of etcd's database: its file; without free pages; its limit, 0: not known */
+  gint64 lease_left_ms; /* Remaining time of this host's etcd lease, or 0 if it has no session. */
+  /* Size of etcd's database file, its size without free pages, and its quota (0 if unknown). */
   guint64 db_bytes, db_used_bytes, quota_bytes;
   gboolean is_full;          /* etcd has raised its NOSPACE alarm */
-  guint64 read_us, write_us; /* usual time of a request to etcd */
-  guint lost_locks;          /* files; this host changes nothing until their locks are released */
-  /* why requests failed last, with the way out; NULL: none failed */
+  guint64 read_us, write_us; /* Typical latency of a read and of a write in etcd. */
+  /* Number of files on which this host has lost a lock. The host refuses all changes until these
+   * locks are released. */
+  guint lost_locks;
+  /* Reason for the most recent request failure, with advice on how to fix it, or NULL if no
+   * request has failed. */
   char *last_fault;
-  char *bucket_fault;      /* why the last request to the object store failed; NULL: it did not */
-  char *warning;           /* of etcd's version, or of options; NULL: none */
-  gboolean is_new;         /* this mount has made the store */
-  gboolean is_lost;        /* etcd was wiped or restored: this mount serves no more */
-  gboolean has_met_damage; /* it found a piece missing or damaged in the last hour */
-  gboolean lacks_bucket;   /* it has met pieces in an object store, and has no chunks= */
-  /* since the start */
-  guint64 requests; /* transactions and ranges sent to etcd */
+  /* Why the last request to the object store failed, or NULL if it succeeded. */
+  char *bucket_fault;
+  char *warning;   /* A warning about the etcd version or the mount options, or NULL. */
+  gboolean is_new; /* This mount created the store. */
+  /* etcd was wiped or restored from a backup, so this mount no longer serves requests. */
+  gboolean is_lost;
+  /* This host found a missing or corrupt blob of file data in the last hour. */
+  gboolean has_met_damage;
+  /* This host needed data from an object store, but was mounted without the chunks= option. */
+  gboolean lacks_bucket;
+  /* The following counters start at zero when the store is mounted. */
+  guint64 requests; /* Number of transactions and range reads sent to etcd. */
   guint64 bucket_requests, conflicts, failovers, sessions, pieces_collected, compactions;
 } QfsSharedStatus;
 
+/* Allocates a zeroed status with empty arrays of members and hosts. */
 QfsSharedStatus *qfs_shared_status_new(void);
-void qfs_shared_status_free(QfsSharedStatus *status); /* accepts NULL */
-/* Appends to `warning`. */
+/* Frees the status and everything that it owns. Accepts NULL. */
+void qfs_shared_status_free(QfsSharedStatus *status);
+/* Appends a formatted message to status->warning, separated from earlier messages by a
+ * semicolon. */
 void qfs_shared_status_warn(QfsSharedStatus *status, const char *format, ...) G_GNUC_PRINTF(2, 3);
 
-/* ---- configuration of the etcd engine ---- */
+/* ---- Configuration of the etcd engine ---- */
 
-/* Without an object store a value may store so many bytes; holes do not count. */
+/* Maximum number of bytes in one value, excluding holes, when no object store is configured. */
 #define QFS_ETCD_VALUE_MAX (8 << 20)
 
 typedef struct {
-  char **endpoints;          /* "https://a:2379"; NULL: the engine is the embedded one */
-  char *prefix;              /* of all keys: "/kv" */
-  char *cacert, *cert, *key; /* paths of PEM files, or NULL */
-  char *user;                /* NULL: no login, or one by certificate */
-  char *password_file;       /* NULL: $QUORUMFS_ETCD_PASSWORD */
-  char *chunks;              /* "s3+https://host/bucket[/folder]"; NULL: pieces stay in etcd */
-  char *chunks_region;       /* NULL: $AWS_REGION, else us-east-1 */
-  char *chunks_cacert;       /* NULL: the system's */
-  char *chunks_key_file;     /* "KEY:SECRET"; NULL: $AWS_ACCESS_KEY_ID, $AWS_SECRET_ACCESS_KEY */
-  char *host_name;           /* QfsHostStatus.name */
+  /* URLs of the etcd members, such as "https://a:2379". NULL selects the embedded engine. */
+  char **endpoints;
+  char *prefix;              /* Prefix of all the store's keys in etcd, such as "/kv". */
+  char *cacert, *cert, *key; /* Paths of the PEM files for TLS. Each may be NULL. */
+  char *user;          /* The etcd user name, or NULL for no login or for a login by certificate. */
+  char *password_file; /* File with the etcd password. If NULL, $QUORUMFS_ETCD_PASSWORD is used. */
+  /* URL of the object store, as "s3+https://host/bucket[/folder]". If NULL, large values are
+   * stored in etcd. */
+  char *chunks;
+  char *chunks_region; /* S3 region. If NULL, $AWS_REGION or else us-east-1 is used. */
+  /* CA certificate file for the object store. If NULL, the system's CAs are trusted. */
+  char *chunks_cacert;
+  /* File with the S3 credentials as "KEY:SECRET". If NULL, $AWS_ACCESS_KEY_ID and
+   * $AWS_SECRET_ACCESS_KEY are used. */
+  char *chunks_key_file;
+  char *host_name; /* Name under which this mount appears in the status of all hosts. */
   gboolean read_leases;
-  guint stale_reads_ms;  /* reads may be so old; 0: they are never stale */
-  guint lease_s;         /* a host that is silent for so long loses its session */
-  guint garbage_delay_s; /* pieces that nobody needs stay at least so long */
-  guint compact_s;       /* etcd's history is kept so long; 0: the mounts do not compact it */
+  /* Maximum age of the data that a read may return. 0 disables stale reads. */
+  guint stale_reads_ms;
+  /* Time to live of the etcd lease. A host that is silent for this long loses its session. */
+  guint lease_s;
+  /* Minimum time for which unreferenced file data is kept before it is deleted. */
+  guint garbage_delay_s;
+  /* How long etcd's revision history is kept. If 0, the mounts do not compact it. */
+  guint compact_s;
 } QfsEtcdConfig;
 
 G_END_DECLS

@@ -1,3 +1,4 @@
+/* request.c - allocates and frees requests, and applies attribute changes. */
 #include "cluster/request.h"
 
 #include <sys/stat.h>

@@ -1,10 +1,15 @@
-/* request.h - what an engine is asked to do, and the answer, in one object.
+/* request.h - a request to an engine, with its inputs and its results in one object.
  *
- * Life: qfs_request_new, fill the inputs of the type, qfs_engine_submit; `done` is called exactly
- * once, by any thread, perhaps before submit returns, with no lock held; then the requester reads
- * the outputs and calls qfs_request_free. Between submit and done the request belongs to the
- * engine. Every request ends by its deadline (the store's `timeout`), whatever the nodes do. That
- * of one that takes many steps begins again at each.
+ * Ownership: the requester creates a request with qfs_request_new, fills in the inputs for its
+ * type, and passes it to qfs_engine_submit. The request then belongs to the engine until the
+ * engine calls `done`. After that, the requester reads the outputs and calls qfs_request_free.
+ *
+ * Threading: the engine calls `done` exactly once, from any thread and with no lock held. The
+ * call may happen before qfs_engine_submit returns.
+ *
+ * Errors: the result is in `status`. Every request completes by its deadline, which is set by
+ * the store's `timeout` option, even if no node responds. For a request that takes many steps,
+ * the deadline restarts at each step.
  */
 #pragma once
 
@@ -16,193 +21,259 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  /* Current record of `key`, or, where that is NULL, of the file of this `number`: QFS_OK and
-   * `record`, or QFS_NOT_FOUND. Tombstones are not returned, but `record` is set to the tombstone
-   * beside QFS_NOT_FOUND when there is one. */
+  /* Looks up the current record of `key` or, if `key` is NULL, of the file with the given
+   * `number`. The result is QFS_OK with `record`, or QFS_NOT_FOUND. For a deleted key the status
+   * is QFS_NOT_FOUND, and `record` is set to the tombstone if one exists. */
   QFS_REQUEST_GET,
-  /* Bytes [offset, offset + length) of the version `record` (input, not NULL), cut at its size:
-   * `data`. QFS_STALE when an in-place write has replaced parts of that version meanwhile: GET
-   * again. */
+  /* Reads the bytes [offset, offset + length) of the version given in `record` (not NULL) into
+   * `data`, stopping at the end of the value. Fails with QFS_STALE if an in-place write has
+   * since replaced parts of that version; the requester then has to repeat the GET. */
   QFS_REQUEST_READ,
-  /* The first byte at or after `offset` of the version `record` (input) that may be other than
-   * zero, or, with QFS_SEEK_HOLE, that certainly belongs to a hole: `offset`; its size if there is
-   * none. QFS_STALE as READ. */
+  /* Searches the version given in `record` for the first byte at or after `offset` that may be
+   * non-zero or, with QFS_SEEK_HOLE, that is certainly in a hole. Sets `offset` to that
+   * position, or to the size of the value if there is no such byte. Fails with QFS_STALE if the
+   * version has been overwritten. */
   QFS_REQUEST_SEEK,
-  /* Children of directory `key` (qfs_dir_text) after name `after` (NULL: from the first), in memcmp
-   * order, at most `limit`: `entries` (QfsRecord, tails empty but for symlinks), `more`. Complete
-   * or failed, never cut. */
+  /* Lists up to `limit` entries of the directory `key` (formatted by qfs_dir_text) in memcmp
+   * order, starting after the name `after`, or at the first name if `after` is NULL. The outputs
+   * are `entries`, an array of QfsRecord in which only symlinks carry their inline data, and
+   * `more`. An error fails the whole request and never produces a partial list. */
   QFS_REQUEST_LIST,
-  /* Makes a new version of the value `key` from `data`; see QFS_WRITE_* flags. Outputs: `record`
-   * (the version now current), `replaced` (the one before, if this took its place), `superseded`,
-   * `superseded_by`, `offset` (where an append went). */
+  /* Writes `data` to the file `key`, creating a new version as directed by the QFS_WRITE_*
+   * flags. The outputs are `record` (the version that is now current), `replaced` (the previous
+   * version, if the write replaced it), `superseded`, `superseded_by`, and `offset` (the
+   * position of an append). */
   QFS_REQUEST_WRITE,
-  /* Creates `key` of `kind` with `attr`, `number` and, for a symlink, `data` as its target;
-   * QFS_EXISTS when there is one already. The parent must be a directory. Output: `record`. */
+  /* Creates a file at `key` with the given `kind`, `attr` and `number`, and returns it in
+   * `record`. For a symlink, `data` is the target. The parent must be a directory. Fails with
+   * QFS_EXISTS if the name is taken. */
   QFS_REQUEST_CREATE,
-  /* Changes attributes named in `mask` to those in `attr` (SIZE truncates or extends; XATTRS
-   * replaces the whole list by `data`). Output: `record`. ATIME alone notes that the value was
-   * read: nothing happens unless it is later than the stored one, ctime stays, and so does the
-   * timestamp (of equal ones the later atime wins), so that reading a key supersedes nothing. */
+  /* Sets the attributes selected by `mask` to the values in `attr`, and returns the new version
+   * in `record`. QFS_ATTR_SIZE truncates or extends the file, and QFS_ATTR_XATTRS replaces all
+   * extended attributes with `data`.
+   *
+   * A mask of only QFS_ATTR_ATIME records a read. It has no effect unless the new atime is later
+   * than the stored one. It changes neither ctime nor the version's timestamp, so that reading a
+   * file never supersedes a write. Between versions with equal timestamps, the later atime wins.
+   */
   QFS_REQUEST_SETATTR,
-  /* Tombstone over `key`, checked as QFS_REMOVE_* flags say. Outputs: `record`, the tombstone; or
-   * the file, if it has other names or was kept (see `keep`); `replaced`, what was there. */
+  /* Deletes `key` by writing a tombstone, after the checks that the QFS_REMOVE_* flags select.
+   * The output `record` is the tombstone, or the file if it survives through other hard links or
+   * under the key `keep`. The output `replaced` is the version that was removed. */
   QFS_REQUEST_REMOVE,
-  /* Moves `key` to `key2` in one step: all or nothing, also across a crash. A directory's number
-   * stays, and so all that is in it; QFS_INVALID: it would be below itself. Replaces an existing
-   * target as rename(2) does (QFS_RENAME_NOREPLACE: QFS_EXISTS). QFS_RENAME_EXCHANGE: each takes
-   * the other's name. QFS_RENAME_WHITEOUT: `key` does not become free: a special file with `attr`
-   * and `xattrs` is made there in the same step. Output: `record` under its new key, `replaced`
-   * (the target's former record, or as it is kept; exchanged: under its new key; or NULL). Of a
-   * link they are the file. */
+  /* Renames `key` to `key2` atomically, even across a crash. A directory keeps its number and
+   * therefore its contents; moving it into its own subtree fails with QFS_INVALID. An existing
+   * target is replaced as in rename(2). The flags change this:
+   * - QFS_RENAME_NOREPLACE fails with QFS_EXISTS if the target exists.
+   * - QFS_RENAME_EXCHANGE swaps the two names.
+   * - QFS_RENAME_WHITEOUT creates a special file with `attr` and `xattrs` at `key` in the same
+   *   transaction.
+   *
+   * The output `record` is the file under its new key. The output `replaced` is the previous
+   * target, or NULL if there was none; if the target was kept or exchanged, it is the record
+   * under its new key. For a hard link, both outputs describe the file and not the link.
+   */
   QFS_REQUEST_RENAME,
-  /* Makes `key2` another name of the file `key` (anything but a directory), which may also be given
-   * as the key that answers name for a file with several names. QFS_EXISTS, QFS_IS_DIRECTORY,
-   * QFS_TOO_MANY_LINKS. Output: `record`, the file; its key stays while it has names. From then on
-   * a GET of any of its names answers with it, WRITE and SETATTR change it, REMOVE and a RENAME
-   * over a name take one name away, and the file goes with the last one. */
+  /* Creates `key2` as a hard link to the file `key`. If the file has hard links already, `key`
+   * may also be the file's own key, which other requests return. Fails with QFS_EXISTS,
+   * QFS_IS_DIRECTORY or QFS_TOO_MANY_LINKS. The output `record` is the file, whose own key stays
+   * the same as long as it has a name.
+   *
+   * Afterwards, GET, WRITE and SETATTR on any of the names act on the file. REMOVE, or a RENAME
+   * that overwrites a name, removes one link. The file is deleted with its last link.
+   */
   QFS_REQUEST_LINK,
-  /* Everything acknowledged so far for `key` (NULL: for all keys) is on stable storage on a write
-   * quorum. */
+  /* Waits until every change acknowledged so far for `key`, or for all keys if `key` is NULL, is
+   * on stable storage on a write quorum. */
   QFS_REQUEST_SYNC,
-  /* Applies `action` to node `node`. QFS_NODE_DOWN settles first. Where writes would be refused
-   * without the node it waits for those that are catching up; QFS_BUSY when there are none, or that
-   * takes long. Ends when done (UP: when opened; it then catches up in the background).
-   * QFS_NODE_EVICT: see evict.c; QFS_BUSY: the node is in use, QFS_INVALID: no other node that has
-   * data is up. */
+  /* Applies `action` to the node with the number `node`, and completes when the action is done.
+   * - QFS_NODE_UP completes when the node is open. The node then catches up in the background.
+   * - QFS_NODE_DOWN first makes pending writes durable. If writes would be refused without the
+   *   node, the request waits for nodes that are catching up. It fails with QFS_BUSY if there
+   *   are none or if they take too long.
+   * - QFS_NODE_EVICT (see evict.c) fails with QFS_BUSY if the node is in use, and with
+   *   QFS_INVALID if no other node with data is up. */
   QFS_REQUEST_NODE,
-  /* Asks for a collection of tombstones of any age, as soon as it is possible; ends at once. The
-   * status of the engine tells how it goes. */
+  /* Schedules garbage collection of all tombstones, regardless of age, for as soon as possible.
+   * The request completes immediately, and the engine's status reports the progress. */
   QFS_REQUEST_GC,
-  /* Asks for a comparison of all holders of all keys, whose differences are repaired; with
-   * QFS_SCRUB_VERIFY all data is read and verified, too. Ends at once, like GC. */
+  /* Schedules a scrub, which compares the replicas of every key and repairs differences. With
+   * QFS_SCRUB_VERIFY the scrub also reads and verifies all data. The request completes
+   * immediately. */
   QFS_REQUEST_SCRUB,
-  /* Lists, makes or ends moments; `flags` is a QfsMomentAction. QFS_UNSUPPORTED: the engine has no
-   * past (kv.h). */
+  /* Lists, creates or removes snapshots, as selected by the QfsMomentAction in `flags`. Fails
+   * with QFS_UNSUPPORTED if the engine keeps no history (kv.h). */
   QFS_REQUEST_MOMENTS,
 
-  /* Only the engine of a shared store serves these (multihost.h). */
+  /* Only the engine of a multi-host store serves the following request types (multihost.h). */
 
-  /* This host has a file open whose last name another host removed. `record` is its last version,
-   * whole, and `key` is "/orphan/NUMBER". The file goes on there, for all hosts that keep it, until
-   * each has sent a REMOVE of that key. Output: `record`. QFS_STALE: its bytes are gone. */
+  /* Preserves a file that this host has open after another host has removed its last name. The
+   * input `record` is the file's last version, including its inline data, and `key` is
+   * "/orphan/NUMBER". The file continues to exist under that key until every host that keeps it
+   * has sent a REMOVE for the key. The output `record` is the preserved file. Fails with
+   * QFS_STALE if the file's data has already been deleted. */
   QFS_REQUEST_KEEP,
-  /* Sets `lock` on the file of this `number`, in place of what its owner has in that range; with
-   * QFS_LOCK_NONE releases the range. QFS_BUSY: `lock` is now one that is in the way. A release
-   * takes effect in the end even if it fails, and costs no request if the owner has nothing.
-   * A lock is lost when this host's session ended and another host took it. From then until its
-   * release new locks on that file, and all changes by this host, end with QFS_IO. */
+  /* Sets `lock` on the file with the given `number`, replacing the locks that the same owner
+   * holds in that range. The mode QFS_LOCK_NONE releases the range. On QFS_BUSY, `lock` is
+   * overwritten with a conflicting lock. A release eventually takes effect even if the request
+   * fails, and it sends nothing if the owner holds no lock there.
+   *
+   * A lock is lost if this host's session ends and another host takes the lock. Until the lost
+   * lock is released, new locks on that file and all changes by this host fail with QFS_IO.
+   */
   QFS_REQUEST_LOCK,
 } QfsRequestType;
 
 enum {
-  /* build on an empty value (attributes stay); else on the current value */
+  /* Starts from an empty value instead of the current content. The file keeps its attributes. */
   QFS_WRITE_REPLACE = 1 << 0,
-  QFS_WRITE_APPEND = 1 << 1, /* at the current end; `offset` is ignored and set */
-  QFS_WRITE_CREATE = 1 << 2, /* an absent key is created with `attr`; without it: QFS_NOT_FOUND */
-  QFS_WRITE_EXCLUSIVE = 1 << 3, /* an existing key: QFS_EXISTS */
-  /* of a whole value: use `timestamp`; an older one ends QFS_OK with `superseded` */
+  /* Writes at the end of the value, and returns that position in `offset`. */
+  QFS_WRITE_APPEND = 1 << 1,
+  /* Creates a missing file with `attr`. Without this flag, a missing file gives QFS_NOT_FOUND. */
+  QFS_WRITE_CREATE = 1 << 2,
+  QFS_WRITE_EXCLUSIVE = 1 << 3, /* Fails with QFS_EXISTS if the key exists. */
+  /* Gives the new version the explicit `timestamp`; requires QFS_WRITE_REPLACE. If the stored
+   * version is newer, the request completes with QFS_OK and sets `superseded`. */
   QFS_WRITE_TIMESTAMP = 1 << 4,
-  /* only if the stored timestamp equals `if_timestamp` (0: absent): QFS_STALE, `record` */
+  /* Writes only if the stored timestamp equals `if_timestamp`, where 0 means that the key must
+   * be absent. Otherwise the request fails with QFS_STALE and returns the stored version in
+   * `record`. */
   QFS_WRITE_IF_TIMESTAMP = 1 << 5,
-  QFS_WRITE_DURABLE = 1 << 6,    /* acknowledged from stable storage */
-  QFS_WRITE_KEEP_SETID = 1 << 7, /* keep set-id bits and capabilities */
-  /* the value is the staged object `object`, `staged_size` bytes (see STAGE) */
+  QFS_WRITE_DURABLE = 1 << 6, /* Acknowledges the write only when it is on stable storage. */
+  /* Preserves the set-id bits and file capabilities, which a write normally clears. */
+  QFS_WRITE_KEEP_SETID = 1 << 7,
+  /* Takes the new value from `object`, whose `staged_size` bytes were uploaded with
+   * QFS_WRITE_STAGE. */
   QFS_WRITE_STAGED = 1 << 8,
-  /* `data` goes into the not yet published object `object` at `offset`; no record changes. With a
-   * zero `object` a new one is made and returned. The object is dropped by an unfinished stage's
-   * qfs_engine_discard, or becomes the value by a WRITE with REPLACE|STAGED. Offsets must be
-   * ascending multiples of QFS_CHUNK_SIZE. Gaps between pieces are holes, for IMPORT only. */
+  /* Stores `data` at `offset` in the unpublished object `object`, without changing any record.
+   * If `object` is zero, the engine creates a new object and returns its ID. The requester later
+   * publishes the object with a WRITE that has QFS_WRITE_REPLACE and QFS_WRITE_STAGED, or drops
+   * it with qfs_engine_discard. Offsets must be ascending multiples of QFS_CHUNK_SIZE. Only an
+   * import may leave gaps, which become holes. */
   QFS_WRITE_STAGE = 1 << 9,
-  QFS_WRITE_OWN = 1 << 10, /* a file that exists, and is not of `attr.uid`: QFS_DENIED */
-  /* Of a value that exists, without `data`: the `length` bytes at `offset` become zeros, and
-   * whatever chunk holds no others takes no space any more. */
+  /* Fails with QFS_DENIED if the file exists and its owner is not `attr.uid`. */
+  QFS_WRITE_OWN = 1 << 10,
+  /* Zeroes `length` bytes at `offset` in an existing value, and frees the chunks that are zeroed
+   * completely. The request has no `data`. */
   QFS_WRITE_ZERO = 1 << 11,
-  /* ZERO, or `data` in place: only as far as the value goes. If that leaves no byte of `data`,
-   * nothing changes. */
+  /* Prevents QFS_WRITE_ZERO or an in-place write from extending the value. If all of `data` lies
+   * beyond the end of the value, nothing changes. */
   QFS_WRITE_KEEP_SIZE = 1 << 12,
-  /* Of a value that exists, without `data`: it becomes `offset` + `length` bytes long at least, and
-   * no byte changes */
+  /* Extends an existing value to at least `offset` + `length` bytes without changing its
+   * content. The request has no `data`. */
   QFS_WRITE_GROW = 1 << 13,
-  /* the user was told that it is done: it takes space that is kept for such on full disks */
+  /* Marks a write whose success was already reported to the application. Such a write may use
+   * the reserved space of a full disk. */
   QFS_WRITE_PROMISED = 1 << 15,
-  QFS_WRITE_ASK = 1 << 14, /* nothing is written: QFS_OK if `may` says so */
-  /* With REPLACE or IMPORT, for other hosts: who has the file open keeps the old value. */
+  QFS_WRITE_ASK = 1 << 14, /* Only checks permission with the `may` callback, and writes nothing. */
+  /* Lets processes on other hosts that have the file open keep reading the old value. Used with
+   * QFS_WRITE_REPLACE or QFS_WRITE_IMPORT. */
   QFS_WRITE_PUT = 1 << 16,
-  /* Alone, or with STAGED or PUT: `key` gets `version`, a record of another store, if that is newer
-   * (qfs_import_order); else `superseded`. It may be of any kind but LINK. Its bytes are its tail,
-   * or the staged ones; the rest of its size is a hole. The requester minds floors. A hard link to
-   * the same file (qfs_is_same_file) stays one. QFS_EXISTS: a value would replace a hard link to
-   * another file; import a tombstone first. QFS_NOT_EMPTY: it would replace such a directory. */
+  /* Stores `version`, a record from another store, at `key` if it is newer than the stored
+   * version according to qfs_import_order. Otherwise the request sets `superseded`. This flag
+   * may be combined only with QFS_WRITE_STAGED and QFS_WRITE_PUT.
+   *
+   * The record may be of any kind except LINK. Its content is its inline data or the staged
+   * chunks, and the rest of its size is a hole. The requester must check the floors (deletion
+   * timestamps) of the directories above the key. A hard link to the same file
+   * (qfs_is_same_file) remains a hard link.
+   *
+   * Fails with QFS_EXISTS if a regular file would replace a hard link to another file; import a
+   * tombstone first in that case. Fails with QFS_NOT_EMPTY if the record would replace a
+   * directory that has entries.
+   */
   QFS_WRITE_IMPORT = 1 << 20,
-  /* Bytes within a chunk may be stored as a patch, without the rest of the chunk. `is_patched` tells
-   * whether some were. Each patch slows reads until the chunk is written without this flag, or
-   * joined (QFS_SETATTR_JOIN). For the embedded engine only. */
+  /* Allows the engine to store part of a chunk as a patch, without rewriting the rest of the
+   * chunk. The output `is_patched` reports whether it did. Each patch slows down reads until the
+   * chunk is written without this flag or compacted with QFS_SETATTR_JOIN. Only the embedded
+   * engine supports this flag. */
   QFS_WRITE_PATCH = 1 << 21,
 };
-/* The file keeps its timestamp and times, and has to have the number of `version`: QFS_STALE. The
- * new name replaces a file or tombstone that is older than `version`; else `superseded`. */
+/* Imports a hard link from another store. The file keeps its timestamp and times, and must have
+ * the same number as `version`, or the request fails with QFS_STALE. The new name replaces a
+ * file or tombstone that is older than `version`. Otherwise the request sets `superseded`. */
 enum { QFS_LINK_IMPORT = 1 << 0 };
 
 enum {
-  /* It follows from a change of another key (a directory's times): watchers are not told, and a
-   * later ctime that is there already stays. */
+  /* Marks a side effect of a change to another key, such as an update of the parent directory's
+   * times. Watchers are not notified, and ctime never moves backwards. */
   QFS_SETATTR_IMPLIED = 1 << 0,
-  QFS_SETATTR_LATER_WINS = 1 << 1, /* nothing changes if both mtime and ctime are later already */
-  /* only if the extended attributes are `xattrs`: QFS_STALE, `record` */
+  /* Changes nothing if the stored mtime and ctime are both later than the requested mtime. */
+  QFS_SETATTR_LATER_WINS = 1 << 1,
+  /* Applies the change only if the stored extended attributes equal `xattrs`. Otherwise the
+   * request fails with QFS_STALE and returns the stored version in `record`. */
   QFS_SETATTR_IF_XATTRS = 1 << 2,
-  /* Without a `mask`: the chunks of the `length` bytes at `offset`, 1 MiB at most, are stored anew
-   * with their patches in them. No byte, time or timestamp changes, and nobody is told. */
+  /* Compacts the chunks that cover `length` bytes (at most 1 MiB) at `offset`, by rewriting them
+   * with their patches applied. `mask` must be 0. The file's content, times and timestamp stay
+   * the same, and watchers are not notified. */
   QFS_SETATTR_JOIN = 1 << 3,
-  QFS_SETATTR_DROP_SETID = 1 << 4, /* set-id bits and capabilities go, as by a WRITE */
+  /* Clears the set-id bits and file capabilities, as a write does. */
+  QFS_SETATTR_DROP_SETID = 1 << 4,
 };
 
 enum {
-  QFS_REMOVE_ANY = 0,                /* API delete: an absent key gets a tombstone and succeeds */
-  QFS_REMOVE_NON_DIRECTORY = 1 << 0, /* unlink(2): QFS_IS_DIRECTORY */
-  QFS_REMOVE_DIRECTORY = 1 << 1,     /* rmdir(2): QFS_NOT_DIRECTORY, QFS_NOT_EMPTY */
-  QFS_REMOVE_MUST_EXIST = 1 << 2,    /* QFS_NOT_FOUND */
-  QFS_REMOVE_TIMESTAMP = 1 << 3,     /* use `timestamp` */
+  /* Removes a file of any kind. If the key is absent, the request writes a tombstone and
+   * succeeds. */
+  QFS_REMOVE_ANY = 0,
+  /* Fails with QFS_IS_DIRECTORY on a directory, like unlink(2). */
+  QFS_REMOVE_NON_DIRECTORY = 1 << 0,
+  /* Removes only an empty directory, like rmdir(2). Otherwise the request fails with
+   * QFS_NOT_DIRECTORY or QFS_NOT_EMPTY. */
+  QFS_REMOVE_DIRECTORY = 1 << 1,
+  QFS_REMOVE_MUST_EXIST = 1 << 2, /* Fails with QFS_NOT_FOUND if the key is absent. */
+  QFS_REMOVE_TIMESTAMP = 1 << 3,  /* Gives the tombstone the request's `timestamp`. */
   QFS_REMOVE_DURABLE = 1 << 4,
-  QFS_REMOVE_IF_TIMESTAMP = 1 << 5, /* as QFS_WRITE_IF_TIMESTAMP */
-  /* Nothing is removed: `record` is what is there, or a tombstone with the number that the next
-   * directory of this name gets. So something can be deleted in a directory that is not there, and
-   * stays so for who comes with an older timestamp. */
+  /* Removes the key only if its stored timestamp equals `if_timestamp`; see
+   * QFS_WRITE_IF_TIMESTAMP. */
+  QFS_REMOVE_IF_TIMESTAMP = 1 << 5,
+  /* Reserves a directory number for the name, and removes nothing. The output `record` is the
+   * existing file, or a tombstone with the number that the next directory of this name will get.
+   * The requester can then delete a key inside a directory that does not exist yet, and that
+   * deletion wins over later writes with older timestamps. */
   QFS_REMOVE_PLACE = 1 << 6,
   /* The requester has reserved the key's directory with QFS_REMOVE_PLACE, which checked that it may
    * create that directory. As long as the directory does not exist, `may` is not asked again. */
   QFS_REMOVE_IN_RESERVED = 1 << 7,
 };
 enum {
-  QFS_LOCK_TEST = 1 << 0, /* nothing is set */
-  QFS_LOCK_WAIT = 1 << 1, /* QFS_BUSY only after 200 ms: the requester may then ask again */
+  QFS_LOCK_TEST = 1 << 0, /* Only checks for a conflicting lock, without taking the lock. */
+  /* Waits up to 200 ms for a conflicting lock to be released before failing with QFS_BUSY. The
+   * requester may then retry. */
+  QFS_LOCK_WAIT = 1 << 1,
 };
-/* The engine may leave the tail of a value out, and then sets `more`. */
+/* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
+ * `more` if it does. */
 enum { QFS_GET_ATTRS = 1 << 0 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
-/* Tombstones are among the entries, in the order of names, and count towards `limit`. The directory
- * need not exist: `key` may be the number that a tombstone keeps. */
+/* Includes tombstones in the listing. They are sorted by name with the other entries and count
+ * towards `limit`. The directory need not exist: `key` may be a directory number that is stored
+ * in a tombstone. */
 enum { QFS_LIST_TOMBSTONES = 1 << 0 };
 enum {
-  /* of a directory that was lost: QFS_NOT_FOUND if nothing is in it */
+  /* Recreates a lost directory. Fails with QFS_NOT_FOUND if no entry refers to that directory. */
   QFS_CREATE_NOT_EMPTY = 1 << 0,
 };
 enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_WHITEOUT = 1 << 2 };
 enum { QFS_SCRUB_VERIFY = 1 << 0 };
 
 typedef enum {
-  QFS_MOMENTS_LIST, /* output: `moments`, those that can be read */
-  /* Makes the snapshot of the name `key`, and ends when that is on stable storage. QFS_EXISTS.
-   * Output: `moment`. */
+  QFS_MOMENTS_LIST, /* Returns the readable snapshots in `moments`. */
+  /* Creates a snapshot with the name `key`, and returns its position in `moment` once it is on
+   * stable storage. Fails with QFS_EXISTS if the name is taken. */
   QFS_MOMENTS_SNAPSHOT,
-  QFS_MOMENTS_END_SNAPSHOT, /* of the name `key`: QFS_NOT_FOUND. Its room is freed afterwards */
-  QFS_MOMENTS_END_HISTORY,  /* all automatic moments; ends at once, like GC */
-  /* From HOLD until its RELEASE, `moment` ends neither by age nor for room. QFS_STALE. */
+  /* Removes the snapshot with the name `key`, or fails with QFS_NOT_FOUND. Its disk space is
+   * freed later. */
+  QFS_MOMENTS_END_SNAPSHOT,
+  /* Schedules the removal of all automatic snapshots. The request completes immediately. */
+  QFS_MOMENTS_END_HISTORY,
+  /* Protects the snapshot at position `moment` from expiring, by age or for lack of disk space,
+   * until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
   QFS_MOMENTS_HOLD,
   QFS_MOMENTS_RELEASE,
 } QfsMomentAction;
 
 enum {
-  QFS_ATTR_MODE = 1 << 0, /* permission bits only; the file type never changes */
+  QFS_ATTR_MODE = 1 << 0, /* Permission bits only. The file type never changes. */
   QFS_ATTR_UID = 1 << 1,
   QFS_ATTR_GID = 1 << 2,
   QFS_ATTR_SIZE = 1 << 3,
@@ -212,32 +283,34 @@ enum {
   QFS_ATTR_XATTRS = 1 << 7,
 };
 
-/* Takes over what `mask` names from `wish`; not the size, and not the extended attributes, which
- * QfsAttr has not. */
+/* Copies the attributes selected by `mask` from `wish` to `attr`. The size and the extended
+ * attributes are not copied. */
 void qfs_attr_change(QfsAttr *attr, guint mask, const QfsAttr *wish);
 
 typedef enum { QFS_NODE_UP, QFS_NODE_DOWN, QFS_NODE_CRASH, QFS_NODE_EVICT } QfsNodeAction;
 
-/* May submit carry out the short work of nodes in the calling thread before it returns? Handing it
- * over costs more than the work. */
+/* Controls whether qfs_engine_submit may do short tasks of the nodes in the calling thread
+ * before it returns. Waking a node's thread costs more than such a task. */
 typedef enum {
   QFS_INLINE_NOTHING,
-  /* of as many as the answer needs: for a caller that waits for submit's return */
+  /* Runs only as many nodes inline as the answer needs. This suits a caller that is waiting for
+   * qfs_engine_submit to return. */
   QFS_INLINE_FOR_ANSWER,
-  /* the others' too, once the request was answered: for a thread that has nothing better to do
-   * then */
+  /* Also runs the remaining nodes inline after the request was answered. This suits a thread
+   * that would otherwise be idle. */
   QFS_INLINE_ALL,
-  /* of all, but not before the thread calls qfs_engine_release, which it does soon; until then
-   * nodes that sleep are left asleep: for one that has more to submit at once. Set it in the thread
-   * that submits */
+  /* Runs all nodes inline, but only when the thread calls qfs_engine_release, which it must do
+   * soon. Sleeping nodes are not woken until then. This suits a thread that submits several
+   * requests in a row. The submitting thread itself must set this mode. */
   QFS_INLINE_BATCH,
 } QfsInline;
 
 typedef struct QfsRequest QfsRequest;
-/* May the requester do this? `above`: the records of the directories from that of the key to the
- * root; `file`: what is there now, NULL: nothing; all borrowed. QFS_OK, or how the request ends.
- * Called by any thread, with locks held: it only looks at these, and at what is the requester's
- * own. */
+/* Checks whether the requester has permission for the request. Returns QFS_OK, or the status
+ * with which the request fails. `above` lists the directory records from the key's parent up to
+ * the root, and `file` is the current file or NULL; all records are borrowed. The engine calls
+ * this function from any thread with locks held, so it may access only its arguments and the
+ * requester's own data. */
 typedef QfsStatus (*QfsRequestMay)(const GPtrArray *above, const QfsRecord *file,
                                    const QfsRequest *request);
 typedef void (*QfsRequestDone)(QfsRequest *request, gpointer user_data);
@@ -246,83 +319,98 @@ struct QfsRequest {
   QfsRequestType type;
   QfsRequestDone done;
   gpointer user_data;
-  /* WRITE (not STAGE), REMOVE: decided in one step with the change; NULL: it may */
+  /* Permission check for a WRITE (except staging) or REMOVE, evaluated atomically with the
+   * change. NULL allows the change. */
   QfsRequestMay may;
 
-  /* inputs; owned by the request */
+  /* The following fields are inputs. The request owns their memory. */
   char *key;
   char *key2;
   char *after;
-  /* REMOVE, RENAME: a key of the store's own, not used before: what loses its last name, and is no
-   * directory, goes there, in the same step */
+  /* For REMOVE and RENAME, an unused internal key. A file (but not a directory) that loses its
+   * last name is moved to this key in the same transaction instead of being deleted. */
   char *keep;
   guint flags;
   QfsInline run_inline;
   guint mask;
   guint limit;
-  /* GET; WRITE CREATE, CREATE: of the file that is made, by qfs_engine_number; 0: a new one.
-   * SETATTR: of the file that is meant: QFS_STALE if another one has the key by now; 0: any */
+  /* A file number, whose meaning depends on the request:
+   * - For GET without a key and for LOCK, it identifies the file.
+   * - For a request that creates a file, it is the number to use (from qfs_engine_number), or 0
+   *   to allocate one.
+   * - For SETATTR, it is the expected file, or 0 for any. The request fails with QFS_STALE if
+   *   another file now has the key. */
   guint64 number;
-  /* WRITE, LINK: QFS_STALE unless the file at `key` has this number. REMOVE, RENAME: `keep` is only
-   * for the file of this number. 0: any file */
+  /* If not 0, WRITE and LINK fail with QFS_STALE unless the file at `key` has this number, and
+   * REMOVE and RENAME apply `keep` only to the file with this number. */
   guint64 only_number;
-  guint64 offset; /* WRITE APPEND, SEEK: also an output */
+  guint64 offset; /* Byte offset in the value. Appends and SEEK also return a position here. */
   guint64 length;
-  GBytes *data; /* READ: output */
+  GBytes *data; /* The bytes to write, or the output of a READ. */
   QfsKind kind;
-  QfsAttr attr;   /* WRITE CREATE, CREATE, RENAME WHITEOUT, SETATTR */
-  GBytes *xattrs; /* WRITE CREATE, CREATE, RENAME WHITEOUT: of what is created; may be NULL */
+  QfsAttr attr; /* Attributes of a newly created file or whiteout, or the new values for SETATTR. */
+  GBytes *xattrs; /* Extended attributes of a newly created file or whiteout. May be NULL. */
   guint64 timestamp;
   guint64 if_timestamp;
-  QfsObjectId object; /* STAGE: also an output */
-  QfsRecord *version; /* IMPORT */
+  QfsObjectId object; /* The staged object. QFS_WRITE_STAGE returns the ID of a new object here. */
+  QfsRecord *version; /* The record from another store that is to be imported. */
   guint64 staged_size;
-  guint64 staged_holes;  /* STAGE, IMPORT: bytes in the gaps so far */
-  guint64 staged_digest; /* of its bytes: the same for the same value */
-  gint64 now_ns;         /* wall time of the call: becomes mtime and ctime of what changes */
-  /* GET by `key`, LIST, READ, SEEK: the position of the moment that is read; 0: the present.
-   * QFS_STALE: that moment has ended. QFS_IO also where a name may have been lost. A GET is
-   * quicker if `record` is what an earlier answer showed of that key at that moment */
+  /* For staging and import, the number of hole bytes in the staged object so far. */
+  guint64 staged_holes;
+  guint64 staged_digest; /* Digest of the staged bytes. Equal values have equal digests. */
+  /* Wall-clock time of the system call, which becomes the mtime and ctime of the changed file. */
+  gint64 now_ns;
+  /* For GET by key, LIST, READ and SEEK, the position of the snapshot to read, or 0 for the
+   * current state. The request fails with QFS_STALE if the snapshot was removed, and with QFS_IO
+   * if data, or possibly a name, was lost. A GET is faster if `record` holds an earlier result
+   * for the same key and snapshot. */
   guint64 moment;
   guint node;
   QfsNodeAction action;
-  QfsLock lock; /* LOCK: also an output */
-  /* shared store: when the system call began, or later, by qfs_boottime_us; 0: now. The answer need
-   * not show what other hosts did after that, which saves requests */
+  /* The lock to set or release. On QFS_BUSY, the conflicting lock is returned here. */
+  QfsLock lock;
+  /* In a multi-host store, the time (qfs_boottime_us) at which the system call began, or any
+   * later time; 0 means now. The answer need not reflect what other hosts did after this time,
+   * which saves round trips. */
   gint64 since_us;
 
-  /* outputs; owned by the request */
+  /* The following fields are outputs. The request owns their memory. */
   QfsStatus status;
-  QfsRecord *record; /* READ, SEEK: input */
+  /* The resulting record. For READ and SEEK this is an input: the version to read. */
+  QfsRecord *record;
   QfsRecord *replaced;
   gboolean superseded;
-  gboolean is_patched; /* QFS_WRITE_PATCH */
+  gboolean is_patched; /* TRUE if a write with QFS_WRITE_PATCH stored at least one patch. */
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;
-  GArray *moments; /* QfsMoment */
+  GArray *moments; /* The listed snapshots, as an array of QfsMoment. */
 
-  guint64 mark; /* the requester's own */
-  gpointer op;  /* the engine's own */
-  /* the engine's own: qfs_digest of `data`, if it has worked that out ahead; or 0 */
+  guint64 mark; /* Reserved for use by the requester. */
+  gpointer op;  /* Reserved for use by the engine. */
+  /* The qfs_digest of `data` if the engine has computed it in advance, and otherwise 0. Only the
+   * engine sets this field. */
   guint64 data_digest;
 };
 
-/* Every pointer NULL, every number 0; key is copied (may be NULL). */
+/* Allocates a request with a copy of `key`, which may be NULL. All fields without a matching
+ * argument are zero. The caller frees the request with qfs_request_free. */
 QfsRequest *qfs_request_new(QfsRequestType type, const char *key, QfsRequestDone done,
                             gpointer user_data);
-void qfs_request_free(QfsRequest *request); /* accepts NULL */
+/* Frees the request with all its inputs and outputs. Accepts NULL. */
+void qfs_request_free(QfsRequest *request);
 
-/* Does it only note that a value was read? */
+/* Returns TRUE if the request only updates a file's atime to record a read. */
 static inline gboolean qfs_is_note_of_reading(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
 }
 
+/* Returns TRUE if the request compacts the patches of a file. */
 static inline gboolean qfs_is_join(const QfsRequest *request) {
   return request->type == QFS_REQUEST_SETATTR && (request->flags & QFS_SETATTR_JOIN) != 0;
 }
 
-/* Does it give a value all its bytes anew? */
+/* Returns TRUE if the request replaces the entire content of a value. */
 static inline gboolean qfs_is_replacing_write(const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE &&
          (request->flags & (QFS_WRITE_REPLACE | QFS_WRITE_IMPORT)) != 0;

@@ -1,4 +1,4 @@
-/* retention.c - see retention.h. */
+/* retention.c - the retention policy for automatic snapshots, and lookups in lists of snapshots. */
 #include "cluster/retention.h"
 
 static void moment_clear(gpointer moment) {
@@ -17,8 +17,9 @@ void qfs_moments_add(GArray *moments, const QfsMoment *moment) {
   g_array_append_val(moments, copy);
 }
 
-/* A moment ages from when the next one came. Else the last state before a quiet weekend would end
- * with Monday's first mistake. */
+/* The age of a snapshot counts from the time of the next snapshot. Otherwise the last state
+ * before a quiet weekend would expire with the first change on Monday, which may be the mistake
+ * that the user wants to undo. */
 gboolean qfs_moment_is_worth_keeping(gint64 from_s, gint64 until_s, gint64 now_s, guint history_s) {
   const gint64 age_s = now_s - until_s;
   if (age_s >= history_s)

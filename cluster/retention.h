@@ -1,10 +1,11 @@
-/* retention.h - moments of a store: which ones are kept, and which one a time means.
+/* retention.h - decides which snapshots are kept, and finds a snapshot by time or by name.
  *
- * An engine numbers all its changes. A *moment* is a position in that order, and so a state of the
- * whole store. A *snapshot* is a moment with a name, which stays until somebody ends it. The others
- * are *automatic*. kv.h says what an engine promises of them.
+ * An engine numbers all its changes. A snapshot is a position in that order, and so identifies a
+ * state of the whole store. A named snapshot stays until a user removes it. An automatic
+ * snapshot is taken periodically and expires. kv.h states what an engine guarantees about
+ * snapshots.
  *
- * Threading: pure functions.
+ * Threading: the functions have no shared state and never block.
  */
 #pragma once
 
@@ -12,33 +13,41 @@
 
 G_BEGIN_DECLS
 
-/* Automatic moments are so far apart, and are kept for so long unless the mount says otherwise. */
+/* The interval between automatic snapshots, and the default time for which they are kept. */
 #define QFS_MOMENT_STEP_S 10
 #define QFS_HISTORY_S_DEFAULT (24 * 3600)
 
 typedef struct {
-  guint64 position; /* never 0 */
-  /* Wall clock, in seconds since 1970. No two automatic moments have the same. */
+  guint64 position; /* Position of the snapshot in the order of changes. Never 0. */
+  /* Wall-clock time of the snapshot, in seconds since 1970. No two automatic snapshots have the
+   * same time. */
   gint64 time_s;
-  /* Seconds for which the store had been mounted. Ages go by this, because it never jumps. */
+  /* Seconds for which the store had been mounted when the snapshot was taken. The age of a
+   * snapshot is measured with this clock, because it never jumps. */
   gint64 uptime_s;
-  char *name; /* of a snapshot; NULL: it is automatic */
-  /* Bytes of its values that the living store has no more, of one copy each, as counted last. */
+  char *name; /* Name of the snapshot, or NULL for an automatic snapshot. */
+  /* Bytes of the snapshot's values that are no longer in the current store, counting one replica
+   * of each, as of the last count. */
   guint64 room;
 } QfsMoment;
 
-/* An array of QfsMoment that owns their names. Such arrays are in the order of positions. */
+/* Creates an empty array of QfsMoment that owns the names of its elements. Callers keep such
+ * arrays sorted by position. */
 GArray *qfs_moments_new(void);
-void qfs_moments_add(GArray *moments, const QfsMoment *moment); /* a copy */
+/* Appends a copy of a snapshot to the array. */
+void qfs_moments_add(GArray *moments, const QfsMoment *moment);
 
-/* Is an automatic moment still to be kept? It shows the store from `from_s` until the next moment
- * at `until_s`; all times are uptimes. Of the last ten minutes every moment is kept. Of the last
- * hour those are kept that show a full minute, and of the rest of `history_s` a full hour. */
+/* Returns TRUE if an automatic snapshot should still be kept. The snapshot covers the period
+ * from `from_s` to the next snapshot at `until_s`; all times are uptimes of the store. Every
+ * snapshot of the last ten minutes is kept. Up to an age of one hour, a snapshot is kept if its
+ * period includes the start of a minute. Up to an age of `history_s`, it is kept if its period
+ * includes the start of an hour. */
 gboolean qfs_moment_is_worth_keeping(gint64 from_s, gint64 until_s, gint64 now_s, guint history_s);
 
-/* The newest moment that was made at or before a time of the wall clock; borrowed. NULL: none. */
+/* Returns the newest snapshot taken at or before the wall-clock time `time_s`, or NULL if there
+ * is none. The result is borrowed. */
 const QfsMoment *qfs_moments_at(const GArray *moments, gint64 time_s);
-/* The snapshot of this name; borrowed. NULL: none. */
+/* Returns the snapshot with the given name, or NULL if there is none. The result is borrowed. */
 const QfsMoment *qfs_moments_named(const GArray *moments, const char *name);
 
 G_END_DECLS

@@ -1,3 +1,4 @@
+/* status.c - maps the result codes of requests to their names. */
 #include "cluster/status.h"
 
 const char *qfs_status_name(QfsStatus status) {

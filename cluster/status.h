@@ -1,31 +1,37 @@
-/* status.h - how a request ended. errno exists only in fs/util/errno_map.c.
- * "Certainly not applied" and "outcome unknown" are different values on purpose. */
+/* status.h - the result codes of requests.
+ *
+ * The codes deliberately distinguish "certainly not applied" from "outcome unknown". Engines do
+ * not report errno values; fs/util/errno_map.c translates these codes for the kernel.
+ */
 #pragma once
 
 #include <glib.h>
 
 typedef enum {
   QFS_OK = 0,
-  QFS_NOT_FOUND,     /* no such key (or a tombstone) */
-  QFS_EXISTS,        /* exclusive creation of an existing key */
-  QFS_NOT_DIRECTORY, /* a parent, or the key itself, is not a directory */
+  QFS_NOT_FOUND,     /* The key does not exist or was deleted. */
+  QFS_EXISTS,        /* An exclusive create found an existing key. */
+  QFS_NOT_DIRECTORY, /* The key or one of its parents is not a directory. */
   QFS_IS_DIRECTORY,
   QFS_NOT_EMPTY,
-  /* compare-and-swap: the stored timestamp is another one; or the version read is gone */
+  /* A compare-and-swap found a different timestamp, or the version being read no longer exists. */
   QFS_STALE,
-  QFS_NO_QUORUM, /* refused before anything was sent: certainly not applied */
-  QFS_UNKNOWN,   /* deadline passed or replicas disagree: may or may not have been applied */
-  QFS_IO,        /* checksum or storage failure that no replica can repair */
-  QFS_NO_SPACE,  /* disks that are needed are full; not applied */
+  /* The request was refused before anything was sent, so it was certainly not applied. */
+  QFS_NO_QUORUM,
+  /* The deadline passed or the replicas disagree. The request may or may not have been applied. */
+  QFS_UNKNOWN,
+  QFS_IO,       /* A checksum or storage failure occurred that no replica can repair. */
+  QFS_NO_SPACE, /* A required disk is full. The request was not applied. */
   QFS_NAME_TOO_LONG,
   QFS_TOO_BIG,
-  QFS_OVERFLOW, /* no timestamp above the stored one exists */
+  QFS_OVERFLOW, /* The stored timestamp is the maximum, so no newer version can be written. */
   QFS_INVALID,
   QFS_CANCELED,
-  QFS_BUSY,           /* a node that is in use cannot be evicted */
-  QFS_TOO_MANY_LINKS, /* a file can't have more names */
-  QFS_DENIED,         /* request->may said so; nothing was applied */
-  QFS_UNSUPPORTED,    /* the engine has no past */
+  QFS_BUSY, /* The node is in use and cannot be stopped or evicted, or a file lock conflicts. */
+  QFS_TOO_MANY_LINKS, /* The file has the maximum number of hard links. */
+  QFS_DENIED,         /* The permission check refused the request. Nothing was applied. */
+  QFS_UNSUPPORTED,    /* The request needs snapshots, and the engine keeps no history. */
 } QfsStatus;
 
-const char *qfs_status_name(QfsStatus status); /* "no-quorum"; static */
+/* Returns the name of a status, such as "no-quorum", as a static string. */
+const char *qfs_status_name(QfsStatus status);

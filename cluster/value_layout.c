@@ -1,3 +1,5 @@
+/* value_layout.c - plans how writes and truncations change a value's chunks and inline data, and
+ * assembles values from chunks. */
 #include "cluster/value_layout.h"
 #include "storage/broken.h"
 
@@ -24,7 +26,8 @@ void qfs_plan_free(QfsPlan *plan) {
   g_free(plan);
 }
 
-/* The plan's entry for chunk `index`; entries are made in ascending order or near the end. */
+/* Returns the plan's entry for chunk `index`, creating it if needed. The search runs backwards,
+ * because callers mostly add entries in ascending order. */
 static QfsPlanChunk *chunk_at(QfsPlan *plan, guint64 index, guint64 base_end) {
   for (guint i = plan->chunks->len; i-- > 0;) {
     QfsPlanChunk *chunk = &g_array_index(plan->chunks, QfsPlanChunk, i);
@@ -42,7 +45,8 @@ static QfsPlanChunk *chunk_at(QfsPlan *plan, guint64 index, guint64 base_end) {
   return &g_array_index(plan->chunks, QfsPlanChunk, at);
 }
 
-/* Puts `data` at `offset` into chunks. base_end: where the base's chunked bytes end. */
+/* Adds a write of `data` at `offset` to the planned chunks. `base_end` is the offset at which
+ * the chunks of the previous version end. */
 static void put_chunks(QfsPlan *plan, guint64 base_end, guint64 offset, GBytes *data) {
   gsize len = g_bytes_get_size(data);
   gsize done = 0;
@@ -58,8 +62,9 @@ static void put_chunks(QfsPlan *plan, guint64 base_end, guint64 offset, GBytes *
   }
 }
 
-/* A chunk keeps base bytes unless one part covers all that the base has in it. `base_end` is 0 if
- * nothing is kept. */
+/* Marks the planned chunks whose old content must be read. A chunk needs its old content unless
+ * a single new part covers all of it. `base_end` is 0 if nothing of the previous version is
+ * kept. */
 static void find_needs(QfsPlan *plan, const QfsRecord *base, guint64 base_end) {
   if (base_end > 0) {
     const guint64 stored = qfs_record_stored(base), tail = g_bytes_get_size(base->tail);
@@ -82,7 +87,8 @@ static void find_needs(QfsPlan *plan, const QfsRecord *base, guint64 base_end) {
   }
 }
 
-/* `tail` (bytes from `tail_offset` on) with `data` put over it at `offset`; gaps are zeros. */
+/* Returns `tail`, the inline data that starts at `tail_offset` in the value, with `data` written
+ * over it at `offset`. Any gap is filled with zeros. */
 static GBytes *patch_tail(GBytes *tail, guint64 tail_offset, guint64 offset, GBytes *data) {
   gsize tail_len, len;
   const guint8 *old = g_bytes_get_data(tail, &tail_len);
@@ -114,7 +120,8 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
   plan->drops_object = fresh;
 
   g_autoptr(GBytes) rest = g_bytes_ref(data);
-  if (offset < base_end && len > 0) { /* the part that lies in chunks */
+  /* Handle the part of the write that overlaps existing chunks. */
+  if (offset < base_end && len > 0) {
     gsize n = (gsize)MIN(len, base_end - offset);
     g_autoptr(GBytes) head = g_bytes_new_from_bytes(data, 0, n);
     put_chunks(plan, base_end, offset, head);
@@ -126,7 +133,8 @@ QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset,
   guint64 tail_len =
       MAX((guint64)g_bytes_get_size(base_tail), len > 0 ? offset + len - base_end : 0);
   guint64 limit = fresh ? QFS_INLINE_MAX : QFS_TAIL_MAX;
-  /* A tail that is already longer (written inline in one go) may be patched in place. */
+  /* Inline data that already exceeds the limit, because it came from a single write, may be
+   * overwritten in place. */
   if (tail_len <= limit || tail_len <= g_bytes_get_size(base_tail)) {
     plan->tail = len > 0 ? patch_tail(base_tail, base_end, offset, rest) : g_bytes_ref(base_tail);
   } else {
@@ -147,8 +155,8 @@ QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored) {
   return plan;
 }
 
-/* A value that got longer by a hole must not leave space for a tail beyond the limit: it moves into
- * chunks. */
+/* Moves the inline data into chunks if a value was extended with a hole so far that its inline
+ * area would exceed QFS_INLINE_MAX. */
 static void extend_by_hole(QfsPlan *plan, const QfsRecord *base) {
   guint64 base_end = base->tail_offset;
   if (plan->size <= base->attr.size || plan->size - base_end <= QFS_INLINE_MAX)
@@ -176,7 +184,7 @@ static GBytes *zero_tail(GBytes *tail, guint64 tail_offset, guint64 from, guint6
   if (from >= MIN(to, end))
     return g_bytes_ref(tail);
   if (to >= end)
-    /* what is missing reads as zeros */
+    /* Shorten the inline data, because missing bytes read as zeros. */
     return g_bytes_new_from_bytes(tail, 0, (gsize)(from - tail_offset));
   g_autoptr(GBytes) blank = zeros((gsize)(to - from));
   return patch_tail(tail, tail_offset, from, blank);
@@ -293,14 +301,14 @@ GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base) {
   return g_bytes_new_take(buffer, end);
 }
 
-/* ---- whole chunks and the bytes of a value ---- */
+/* ---- Converting between chunks and the bytes of a value ---- */
 
-/* The bytes `from` to `to` of a value, put together in ascending order; where nothing is put there
- * are zeros. */
+/* A buffer for the bytes [from, to) of a value. It is filled in ascending order, and ranges that
+ * receive no data become zeros. */
 typedef struct {
   guint8 *bytes;
   guint64 from, to;
-  guint64 at; /* all before is done */
+  guint64 at; /* Offset in the value up to which the buffer is filled. */
 } Window;
 
 static void window_zero_up_to(Window *window, guint64 end) {
@@ -308,7 +316,8 @@ static void window_zero_up_to(Window *window, guint64 end) {
   window->at = end;
 }
 
-/* Bytes that begin at `at` of the value, as far as they are in the window. */
+/* Copies the part of `data` that falls within the window's byte range. `data` starts at offset
+ * `at` in the value. */
 static void window_put(Window *window, guint64 at, const guint8 *data, gsize len) {
   guint64 start = MAX(window->at, at), end = MIN(window->to, at + len);
   if (start >= end)
@@ -323,7 +332,8 @@ GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length,
   const guint64 start = offset - offset % QFS_CHUNK_SIZE, end = offset + length;
   if (n == 1 && chunks[0] != NULL &&
       end <= MIN(record->tail_offset, start + g_bytes_get_size(chunks[0]->data)))
-    return g_bytes_new_from_bytes(chunks[0]->data, offset - start, length); /* without a copy */
+    /* The range lies within one chunk, so no copy is needed. */
+    return g_bytes_new_from_bytes(chunks[0]->data, offset - start, length);
   Window window = {.bytes = g_malloc(MAX(length, 1)), .from = offset, .to = end, .at = offset};
   gsize len;
   for (guint i = 0; i < n; i++) {

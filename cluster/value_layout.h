@@ -1,7 +1,16 @@
-/* value_layout.h - turns a change of a value's bytes into a new layout: which chunks, which tail.
+/* value_layout.h - computes which chunks and which inline data change when a value is modified.
  *
- * Owns: the rules of where bytes of a value lie (record.h R4). Pure: no I/O; the bytes of chunks
- * that are only partly overwritten are asked for by need_base and merged by qfs_plan_chunk_data.
+ * The bytes of a value before `tail_offset` are stored in chunks. The remaining bytes, called
+ * the tail, are stored inline in the record (see record.h). A plan describes the layout after a
+ * change, relative to the previous version, which is called the base.
+ *
+ * These functions do no I/O. If a chunk is only partly overwritten, its plan entry has
+ * `need_base` set. The engine then reads the old chunk and merges it with qfs_plan_chunk_data.
+ *
+ * Ownership: the caller frees a returned plan with qfs_plan_free, and owns returned bytes and
+ * arrays.
+ *
+ * Threading: the functions have no shared state and cannot fail.
  */
 #pragma once
 
@@ -12,69 +21,90 @@ G_BEGIN_DECLS
 
 typedef struct {
   guint64 index;
-  gboolean need_base; /* keeps some of the bytes that it has now */
-  gboolean had_base;  /* a row may exist: the older one becomes garbage */
-  guint base_max;     /* so many bytes it has, if there is no hole in it */
-  guint cut;          /* base bytes beyond this are dropped (QFS_CHUNK_SIZE: none) */
-  guint n_parts;      /* bytes put over the base, in order */
+  gboolean need_base; /* The new chunk keeps some of its old bytes, so these must be read. */
+  /* The previous version may have a row for this chunk, which becomes garbage. */
+  gboolean had_base;
+  guint base_max; /* Length of the old chunk, assuming that it contains no hole. */
+  guint cut; /* Offset from which the chunk's old bytes are dropped. QFS_CHUNK_SIZE drops none. */
+  guint n_parts; /* Number of entries in `part`, which are written over the old bytes in order. */
+  /* The byte ranges to write into the chunk. There are at most three: new bytes in the area that
+   * was already chunked, the value's old inline data, and new bytes after that area. */
   struct {
-    guint offset; /* within the chunk */
+    guint offset; /* Offset within the chunk. */
     GBytes *bytes;
-  } part[3]; /* at most: end of the chunked bytes, old tail, new bytes */
+  } part[3];
 } QfsPlanChunk;
 
 typedef struct {
   guint64 size;
   guint64 tail_offset;
   GBytes *tail;
-  gboolean needs_object; /* there are chunks */
-  gboolean drops_object; /* no chunk of the base is used any more */
-  gboolean sparse; /* the base has holes: how many bytes a row has is known only by looking at it */
-  gboolean is_uncounted; /* QFS_HOLES_UNCOUNTED: set by who wanted a row and could not read it */
-  /* bytes in chunks: the base's, and the new version's once each of `chunks` was counted */
+  gboolean needs_object; /* The new version has chunks. */
+  gboolean drops_object; /* The new version uses none of the previous version's chunks. */
+  /* The previous version has holes, so the length of a chunk is known only after reading it. */
+  gboolean sparse;
+  /* The size of the holes is not exact (QFS_HOLES_UNCOUNTED). An engine sets this if it needed
+   * an old chunk's length and could not read the chunk. */
+  gboolean is_uncounted;
+  /* Number of bytes stored in chunks. This starts as the count for the previous version, and
+   * becomes the count for the new version once qfs_plan_count was called for every planned
+   * chunk. */
   guint64 stored;
-  GArray *chunks; /* QfsPlanChunk, ascending index */
+  GArray *chunks; /* The chunks to write (QfsPlanChunk), sorted by index. */
 } QfsPlan;
 
-/* `base` NULL or with `replace`: the value is built from nothing. Inline up to QFS_INLINE_MAX when
- * built from nothing, else up to QFS_TAIL_MAX of tail. */
+/* Plans a write of `data` at `offset`. If `base` is NULL or `replace` is set, the write starts
+ * from an empty value and stays inline up to QFS_INLINE_MAX bytes. Otherwise the inline tail may
+ * grow to QFS_TAIL_MAX bytes before it moves into chunks. */
 QfsPlan *qfs_plan_write(const QfsRecord *base, gboolean replace, guint64 offset, GBytes *data);
-/* All of `data` in chunks, for a staged object that has `stored` bytes before `offset`. */
+/* Plans storing all of `data` as chunks of a staged object, which already has `stored` bytes
+ * before `offset`. */
 QfsPlan *qfs_plan_stage(guint64 offset, GBytes *data, guint64 stored);
-/* Each chunk that a change cuts off takes an entry of its plan and a row at each holder, also where
- * there was a hole. With more of them than this no plan is made. Truncating to nothing cuts off
- * none. */
+/* Maximum number of chunks that one change may cut off or zero. Each such chunk costs a plan
+ * entry and a row on every replica, even if it was a hole. Truncating to size 0 drops the whole
+ * object and is not limited. */
 #define QFS_PLAN_CUTS_MAX (1 << 18)
-/* Are the chunks of `base` from `from` to `to`, in bytes, not too many to be cut off? */
+/* Returns TRUE if the byte range from `from` to `to` covers few enough chunks of `base` to be
+ * cut off in one change (see QFS_PLAN_CUTS_MAX). */
 gboolean qfs_plan_may_cut(const QfsRecord *base, guint64 from, guint64 to);
 
-/* Sets the size: cuts, or extends by a hole. */
+/* Plans setting the size of a value, by truncating it or by extending it with a hole. */
 QfsPlan *qfs_plan_truncate(const QfsRecord *base, guint64 size);
-/* The bytes [offset, offset + length) become zeros, holes where whole chunks do; beyond the end,
- * unless `keep_size`, the value is extended by a hole. */
+/* Plans zeroing the bytes [offset, offset + length). Chunks that are zeroed completely become
+ * holes. If the range extends past the end of the value and `keep_size` is FALSE, the value is
+ * extended with a hole. */
 QfsPlan *qfs_plan_zero(const QfsRecord *base, guint64 offset, guint64 length, gboolean keep_size);
-/* The chunks that the `length` bytes at `offset` touch are stored anew, as they are. */
+/* Plans a compaction, which rewrites the chunks that overlap `length` bytes at `offset` without
+ * changing their content. */
 QfsPlan *qfs_plan_join(const QfsRecord *base, guint64 offset, guint64 length);
-/* The plan of a change of `base` becomes one for a new object: what it left alone is copied. */
+/* Extends a plan so that it also copies the chunks of `base` that it left unchanged. The result
+ * can then be stored as a new object. */
 void qfs_plan_relayout(QfsPlan *plan, const QfsRecord *base);
-/* Bytes of the chunk after the change; `base` (NULL: no row) is the data it has now. */
+/* Returns the content of a chunk after the planned change. `base` is the chunk's current
+ * content, or NULL if it has no row. */
 GBytes *qfs_plan_chunk_data(const QfsPlanChunk *chunk, GBytes *base);
-/* Does part[0] alone change, and lie within the `stored` bytes that the chunk has now? */
+/* Returns TRUE if the change to a chunk can be stored as a patch. This requires a single byte
+ * range that lies within the `stored` bytes that the chunk has now. */
 gboolean qfs_plan_is_patch(const QfsPlanChunk *chunk, gsize stored);
-/* Must the row that the chunk has now be read, be it only for its length? */
+/* Returns TRUE if the chunk's current row must be read, for its content or only for its length. */
 gboolean qfs_plan_wants_row(const QfsPlan *plan, const QfsPlanChunk *chunk);
-/* `data` takes the place of `base` (NULL: there is no row, or it was not wanted). */
+/* Updates plan->stored for one chunk whose content changes from `base` to `data`. `base` is NULL
+ * if the chunk has no row or the row did not have to be read. */
 void qfs_plan_count(QfsPlan *plan, const QfsPlanChunk *chunk, GBytes *base, GBytes *data);
-/* Bytes of the new version that are not stored (QfsAttr); all chunks were counted. */
+/* Returns the number of hole bytes in the new version, for QfsAttr.holes. qfs_plan_count must
+ * have been called for every planned chunk. */
 guint64 qfs_plan_holes(const QfsPlan *plan);
+/* Frees a plan. Accepts NULL. */
 void qfs_plan_free(QfsPlan *plan);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsPlan, qfs_plan_free)
 
-/* The `length` bytes at `offset` of a version, which lie within its size. `chunks` are the `n` rows
- * that they touch, from the one of `offset` on; NULL is a hole. */
+/* Assembles `length` bytes at `offset` of a version from its chunks and its inline data. The
+ * range must lie within the value. `chunks` holds the `n` chunks that overlap the range, in
+ * order, with NULL for a hole. */
 GBytes *qfs_value_join(const QfsRecord *record, guint64 offset, guint64 length,
                        QfsChunk *const *chunks, guint n);
-/* `data` as staged chunks (QfsChunk, of version 0). `offset` is a multiple of QFS_CHUNK_SIZE. */
+/* Splits `data` into an array of staged chunks (QfsChunk with version 0). `offset` must be a
+ * multiple of QFS_CHUNK_SIZE. */
 GPtrArray *qfs_value_split(QfsObjectId object, guint64 offset, GBytes *data);
 
 G_END_DECLS

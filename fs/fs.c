@@ -1,4 +1,4 @@
-/* fs.c - see fs.h: mounting and unmounting. */
+/* fs.c - mounts and unmounts the filesystem, and negotiates the FUSE capabilities. */
 #include "fs/file/handle.h"
 #include "fs/file/patches.h"
 #include "fs/fuse/notify.h"
@@ -22,14 +22,15 @@
 
 #define LIST_LIMIT 512
 #define READAHEAD_KIB "1024"
-/* Requests that wait for disks may not end. */
+/* Maximum time that the unmount waits for outstanding requests. A request that is blocked on a
+ * disk may never finish. */
 #define DRAIN_US (10 * G_USEC_PER_SEC)
 
 GQuark qfs_fs_error_quark(void) {
   return g_quark_from_static_string("qfs-fs-error");
 }
 
-/* --- waiting for a request, at mount and unmount only --- */
+/* --- Synchronous engine requests, used only while mounting --- */
 
 typedef struct {
   GMutex lock;
@@ -60,9 +61,10 @@ static void submit_and_wait(QfsFs *fs, QfsRequest *request) {
   g_cond_clear(&waiter.cond);
 }
 
-/* --- the root's record --- */
+/* --- The root directory's record --- */
 
-/* Another host may have changed it since it was asked for. */
+/* Caches the root's record. On a multi-host store, generation 0 makes the record count as
+ * outdated if another host has changed it since it was requested. */
 static void learn_root_locked(QfsFs *fs, QfsRecord *record) {
   qfs_inode_learn_locked(fs, fs->root, record, QFS_KNOWN_ALL, fs->is_shared ? 0 : fs->generation);
 }
@@ -113,7 +115,7 @@ static void load_root(QfsFs *fs) {
   root_created(request, fs);
 }
 
-/* Unlinked files that were still open when the last mount ended. */
+/* Removes the unlinked files that were still open when the previous mount ended. */
 static void remove_orphans(QfsFs *fs) {
   gboolean more = TRUE;
   while (more) {
@@ -132,26 +134,28 @@ static void remove_orphans(QfsFs *fs) {
   }
 }
 
-/* --- mount --- */
+/* --- Mounting --- */
 
 static void op_init(void *userdata, struct fuse_conn_info *conn) {
   static const unsigned wanted =
       FUSE_CAP_ASYNC_READ | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_READDIRPLUS |
       FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_ASYNC_DIO |
       FUSE_CAP_EXPIRE_ONLY | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL |
-      /* the umask counts only where there is no default list */
+      /* The daemon applies the umask, which a default ACL overrides. */
       FUSE_CAP_DONT_MASK | FUSE_CAP_EXPORT_SUPPORT;
-  /* Not: killpriv (fs/fuse/transport.h asks for its successor), automatic
-   * invalidation (a database's pages would go after each write), explicit invalidation only (a size
-   * that is told anew makes the kernel drop all pages, which does no harm), splicing (values are in
-   * memory anyway). */
+  /* These capabilities are disabled on purpose:
+   * - HANDLE_KILLPRIV, because fs/fuse/transport.h requests its successor.
+   * - AUTO_INVAL_DATA, which would drop a database's cached pages after each write.
+   * - EXPLICIT_INVAL_DATA, because it is harmless that the kernel drops all pages when the
+   *   reported size changes.
+   * - Splicing, because values are in memory anyway. */
   static const unsigned refused =
       FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_EXPLICIT_INVAL_DATA |
       FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
       FUSE_CAP_SPLICE_MOVE | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
   conn->want = (conn->want | (conn->capable & wanted)) & ~refused;
-  /* Each read(2) of cached pages looks at the attributes. Each listing makes inodes, so that
-   * `ls -l` needs no request for each name. */
+  /* On a multi-host store, every read(2) of cached pages must check the attributes first. Every
+   * listing uses READDIRPLUS, so that `ls -l` does not need one request per name. */
   if (((const QfsFs *)userdata)->is_shared) {
     conn->want |=
         conn->capable & (FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
@@ -164,7 +168,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
   conn->time_gran = 1;
 }
 
-/* A comma ends an option unless a backslash is before it. */
+/* Escapes commas and backslashes in a mount option's value, because libfuse treats an unescaped
+ * comma as the end of the option. */
 static char *escape_option(const char *value) {
   GString *escaped = g_string_new(NULL);
   for (; *value != '\0'; value++) {
@@ -208,7 +213,8 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
   return se;
 }
 
-/* Who polls a control file. */
+/* Wakes a process that is polling a control file, or only frees the poll handle if the file is
+ * not readable. */
 static void poll_wake(gpointer token, gboolean readable, gpointer user_data) {
   QfsFs *fs = user_data;
   if (readable)
@@ -253,7 +259,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   qfs_atime_init(fs, config);
   fs->patches = qfs_patches_new(fs);
 
-  /* Now: later it would ask this daemon. */
+  /* Resolve the path before mounting. Afterwards, realpath would send a request to this daemon. */
   fs->mountpoint =
       config->mount_on != NULL ? strdup(config->mountpoint) : realpath(config->mountpoint, NULL);
   if (fs->mountpoint == NULL) {
@@ -280,7 +286,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   if (fs->is_shared)
     listen_to_other_hosts(fs);
   load_root(fs);
-  if (!fs->is_shared) /* that engine removes those of hosts that have ended */
+  if (!fs->is_shared) /* The etcd engine itself removes the orphans of terminated hosts. */
     remove_orphans(fs);
   const char *mount_on = config->mount_on != NULL ? config->mount_on : fs->mountpoint;
   if (fuse_session_mount(fs->se, mount_on) != 0) {
@@ -293,8 +299,8 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   return fs;
 }
 
-/* READs of 1 MiB instead of 128 KiB, where this user may say so: INIT can only lower what the
- * kernel starts with. Fails silently. */
+/* Raises the kernel's readahead from 128 KiB to 1 MiB through sysfs, because the reply to INIT
+ * can only lower it. Fails silently if this user lacks permission. */
 static void raise_readahead(const QfsFs *fs) {
   g_autofree char *file = g_strdup_printf("/sys/class/bdi/0:%u/read_ahead_kb", fs->own.minor);
   const int fd = open(file, O_WRONLY | O_CLOEXEC);
@@ -327,9 +333,10 @@ void qfs_fs_stop(QfsFs *fs) {
   qfs_session_stop(fs->session);
 }
 
-/* --- the end --- */
+/* --- Unmounting --- */
 
-/* Files still open will send no RELEASE any more. */
+/* Closes all handles that are still open, which stores their deferred creations and truncations.
+ * The kernel sends no RELEASE after the unmount. */
 static void publish_debts(QfsFs *fs) {
   GPtrArray *handles = g_ptr_array_new();
   GHashTableIter iter;
@@ -363,20 +370,21 @@ static gboolean drain(QfsFs *fs, gint64 limit_us) {
   return TRUE;
 }
 
-/* Ends the connection. libfuse would then unmount the path that it mounted on, whatever is there by
- * now; it leaves that where the device gives POLLERR, as after an unmount. A pipe that nobody reads
- * gives the same. */
+/* Ends the FUSE connection without unmounting anything. libfuse would normally unmount the
+ * original path, even if another filesystem is mounted there by now. It skips that step if the
+ * device reports POLLERR, so this function replaces the device with a pipe that has no reader. */
 static void disconnect(struct fuse_session *se) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0)
-    return; /* the device is closed with the session */
+    return; /* The device will be closed when the session is destroyed. */
   close(ends[0]);
   dup3(ends[1], fuse_session_fd(se), O_CLOEXEC);
   close(ends[1]);
   fuse_session_unmount(se);
 }
 
-/* The connection ends first: an unmount may wait for its answers. */
+/* Unmounts the filesystem. The FUSE connection is closed first, because the unmount could
+ * otherwise wait for replies from this daemon. */
 static void unmount(QfsFs *fs) {
   const int root = qfs_own_mount_open(&fs->own, fs->mountpoint);
   g_autoptr(GError) error = NULL;

@@ -1,15 +1,19 @@
-/* fs.h - the store as a mounted filesystem.
+/* fs.h - the store as a mounted FUSE filesystem.
  *
- * Owns: the FUSE session, the kernel's view (inodes, handles, caches) and their rules.
- * Leaves to others: opening and closing the engine, options, daemonizing, signals (main.c), what
- * the files below .quorumfs say (control.c).
+ * A QfsFs owns the FUSE session and the daemon's side of the kernel's state: inodes, open
+ * handles and caches. The caller opens and closes the engine, parses options, daemonizes and
+ * handles signals. The contents of the files below .quorumfs come from fs/control.
  *
- * Life: qfs_fs_mount, qfs_fs_run (blocks), qfs_fs_free, then close the engine. The engine outlives
- * the QfsFs: free waits until no request of this mount is under way in it.
+ * Lifetime: call qfs_fs_mount, qfs_fs_run (which blocks) and qfs_fs_free, then close the engine.
+ * The engine must outlive the QfsFs, because qfs_fs_free waits for the mount's outstanding
+ * engine requests.
  *
- * Threading: mount, run and free from one thread; stop from anywhere, also a signal handler;
- * key_changed from any thread, with no lock held. Fork (daemonize) before qfs_fs_mount: it starts
- * threads.
+ * Threading: one thread calls qfs_fs_mount, qfs_fs_run and qfs_fs_free. qfs_fs_stop may be
+ * called from any thread or from a signal handler. qfs_fs_key_changed may be called from any
+ * thread that holds no lock. A daemon must fork before qfs_fs_mount, which starts threads.
+ *
+ * Errors: qfs_fs_mount reports failure in a GError. Later failures are logged or returned to the
+ * kernel as errno values.
  */
 #pragma once
 
@@ -23,62 +27,71 @@ G_BEGIN_DECLS
 typedef struct QfsFs QfsFs;
 
 typedef struct {
-  QfsEngine *engine;      /* borrowed; outlives the QfsFs */
-  const char *mountpoint; /* an existing directory; a stale mount there was cleaned up before */
-  /* where to mount at first; NULL: `mountpoint`. The caller moves it there: qfs_mountpoint_take */
+  QfsEngine *engine; /* The engine is borrowed and must outlive the QfsFs. */
+  /* An existing directory. The caller has already removed any stale mount from it. */
+  const char *mountpoint;
+  /* Temporary directory to mount on, or NULL to mount directly on `mountpoint`. The caller later
+   * moves the mount to `mountpoint` with qfs_mountpoint_take. */
   const char *mount_on;
-  const char *fsname; /* first column of the mount table; NULL: "quorumfs" */
-  gboolean
-      allow_other; /* users other than the mounter may enter; needs user_allow_other if not root */
-  gboolean read_only; /* mounted "ro" */
-  /* times of last reading are not kept: at all, of directories (fs/inode/atime.h) */
+  const char *fsname;   /* First column of the mount table; NULL selects "quorumfs". */
+  gboolean allow_other; /* Admit other users. Unless root mounts, this needs user_allow_other. */
+  gboolean read_only;   /* Mount the filesystem read-only. */
+  /* These flags disable atime updates for all files, or for directories only (fs/inode/atime.h). */
   gboolean noatime, nodiratime;
-  gboolean uring; /* FUSE over io_uring, where the kernel offers it; not for a shared store */
-  gboolean debug; /* libfuse prints every request */
-  guint threads;  /* session threads; 0: 3 */
-  /* where the metrics are served, too, for `status` to tell; NULL: nowhere */
+  /* Use FUSE over io_uring if the kernel offers it. Ignored for a multi-host store. */
+  gboolean uring;
+  gboolean debug; /* Make libfuse print every request. */
+  guint threads;  /* Number of threads that serve FUSE requests; 0 selects 3. */
+  /* URL at which the metrics are served over HTTP, for display by `quorumfs status`, or NULL. */
   const char *metrics_url;
-  guint
-      cached_names; /* files that the kernel may know at once (fs/inode/eviction.h); 0: the default */
-  uid_t uid;        /* owner of the root directory when it has to be created */
+  guint cached_names; /* Most files that the kernel may cache (fs/inode/eviction.h); 0: default. */
+  uid_t uid;          /* Owner of the root directory, used if the root has to be created. */
   gid_t gid;
-  const char *const *fuse_options; /* NULL-terminated values for libfuse's -o ("noexec",
-                                      "max_read=..."); may be NULL */
-  /* Called once, by a session thread, when the kernel's INIT was answered and requests are served.
-   */
+  /* NULL-terminated list of values for libfuse's -o option, such as "noexec". May be NULL. */
+  const char *const *fuse_options;
+  /* A session thread calls this function once, after it has replied to the kernel's INIT
+   * request. From then on the mount serves requests. */
   void (*ready)(gpointer user_data);
   gpointer ready_data;
 } QfsFsConfig;
 
-/* Mounts, and creates the root directory's record when there is none (when no quorum is up, later,
- * as soon as there is one). Returns when the kernel has the mount; nothing is served before
- * qfs_fs_run. The strings of `config` are copied. Errors: G_FILE_ERROR or QFS_FS_ERROR, one line.
- * Blocks for at most the engine's timeout. */
+/* Mounts the filesystem and creates the root directory's record if it is missing. Without a
+ * quorum, the record is created later, as soon as a quorum is available. No request is served
+ * before qfs_fs_run. The strings in `config` are copied.
+ *
+ * Blocks for at most the engine's timeout. On failure, returns NULL and sets a one-line error in
+ * the domain G_FILE_ERROR or QFS_FS_ERROR.
+ */
 QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error);
 
-/* Serves until the filesystem is unmounted or qfs_fs_stop was called. 0: one of the two; -1: the
- * session failed (a line was logged). Still mounted after a stop: qfs_fs_free unmounts. */
+/* Serves requests until the filesystem is unmounted or qfs_fs_stop is called, and then returns
+ * 0. Returns -1 if the session failed, in which case the reason has been logged. After
+ * qfs_fs_stop the filesystem stays mounted until qfs_fs_free. */
 int qfs_fs_run(QfsFs *fs);
 
-/* Makes qfs_fs_run return within a second, also with open files and waiting calls.
- * Async-signal-safe; may be called before run and more than once. */
+/* Makes qfs_fs_run return within a second, even if files are open or requests are waiting. This
+ * function is async-signal-safe. It may be called before qfs_fs_run, and more than once. */
 void qfs_fs_stop(QfsFs *fs);
 
-/* The mount, as long as it is there: fs/daemon/own_mount.h. */
+/* Returns the identity of this mount (fs/daemon/own_mount.h), which is valid while the
+ * filesystem is mounted. */
 QfsOwnMount qfs_fs_own_mount(const QfsFs *fs);
 
-/* What .quorumfs/metrics says, newly allocated. Any thread; blocks on no disk. */
+/* Returns the text of .quorumfs/metrics, which the caller frees. May be called from any thread
+ * and never waits for a disk. */
 char *qfs_fs_metrics(QfsFs *fs);
 
-/* Unmounts if mounted (calls that still wait are answered ENOTCONN), publishes what open handles
- * owe, persists directory times, waits for the engine to end this mount's requests. Accepts NULL.
- */
+/* Unmounts the filesystem if it is mounted, and frees `fs`, which may be NULL. FUSE requests
+ * that are still waiting fail with ENOTCONN. Stores the deferred creations and truncations of
+ * open files and the cached directory times, then waits for this mount's engine requests to
+ * finish. */
 void qfs_fs_free(QfsFs *fs);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFs, qfs_fs_free)
 
-/* `key` was changed by somebody else than this mount's requests: the kernel's cached entry,
- * attributes and data of it are dropped, soon, by the notification threads. Fits QfsEngineWatch.
- * `fs` may be NULL (not mounted yet): nothing to forget. */
+/* Reports that `key` was changed by something other than a request of this mount. The
+ * notification threads asynchronously drop the key's directory entry, attributes and data from
+ * the kernel's caches. The signature matches QfsEngineWatch. Does nothing if `fs` is NULL, as it
+ * is before the mount exists. */
 void qfs_fs_key_changed(const char *key, gpointer fs);
 
 #define QFS_FS_ERROR (qfs_fs_error_quark())

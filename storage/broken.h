@@ -1,14 +1,15 @@
-/* broken.h - rules that can be broken by name, to see that the tests notice.
+/* broken.h - named mutations, which verify that the tests detect a violated rule.
  *
- * Where the code keeps to a rule, BROKEN(name) says whether it is to break it. In the product that
- * is 0, and the compiler drops it. The simulator's own build asks qfs_broken_rule, which `sim
- * --break NAME` sets before anything starts. Each name has a line in tests/sim/mutations.txt.
+ * Code that enforces a rule uses BROKEN(name) to decide whether to violate that rule on purpose.
+ * In the product the macro is 0 and the compiler removes the branch. The simulator's build
+ * compares the name with qfs_broken_rule, which `sim --break NAME` sets before anything starts
+ * and which is constant afterwards. Each name has a line in tests/sim/mutations.txt.
  */
 #pragma once
 
 #ifdef QFS_BREAKABLE
 #include <string.h>
-extern const char *qfs_broken_rule; /* NULL: none */
+extern const char *qfs_broken_rule; /* Name of the active mutation, or NULL if none. */
 #define BROKEN(name) (qfs_broken_rule != NULL && strcmp(qfs_broken_rule, #name) == 0)
 #else
 #define BROKEN(name) 0

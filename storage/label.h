@@ -1,8 +1,11 @@
-/* label.h - whose replica a file is, and how much it holds, found without opening it as a replica:
- * nothing is locked, recovered or changed.
+/* label.h - identifies a database file without opening it as a replica.
  *
- * Threading: no connection to the file may be open in this process, as closing it would give back
- * SQLite's locks.
+ * The label says which node and store a file belongs to and how many records it holds. Reading
+ * the label does not lock, recover or change anything.
+ *
+ * Threading: this process must not have a connection to the file open, because closing another
+ * descriptor of the file would release SQLite's locks.
+ * Errors: the functions block on file I/O and report failure only through their return values.
  */
 #pragma once
 
@@ -11,17 +14,17 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  guint32 node;    /* from 1 */
-  char store[37];  /* UUID text; empty: not known yet */
-  guint64 records; /* no tombstones */
+  guint32 node;    /* Node number, starting at 1. */
+  char store[37];  /* UUID of the store as text; empty if not known yet. */
+  guint64 records; /* Number of records, excluding tombstones. */
 } QfsReplicaLabel;
 
-/* Reads the label of file `name` in `dir`, as it was when its log was last moved into it. FALSE:
- * there is no such file, or it is damaged or no replica. */
+/* Reads the label of the database file `name` in `dir`, as of the file's last WAL checkpoint.
+ * Returns FALSE if the file is missing, corrupt or not a replica. */
 gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label);
 
-/* qfs_sqlite_replica_schema of the program that made the replica in `dir`, also if its log was
- * never moved into the file. 0: there is none, or it can't be told. */
+/* Returns the schema version of the replica in `dir`, even if its WAL was never checkpointed.
+ * Returns 0 if there is no replica or the version cannot be determined. */
 guint qfs_replica_schema(const char *dir);
 
 G_END_DECLS

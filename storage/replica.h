@@ -1,28 +1,30 @@
-/* replica.h - one node's copy of its records and chunks, behind a table of functions.
+/* replica.h - the interface to one node's copy of the data.
  *
- * Owns: what is durable at one node: records, chunks, intents of multi-key batches, and the node's
- * metadata (identity, view of the cluster, marks). The last-writer rule is enforced here, inside
- * the transaction. Leaves to others: which node holds what, sequence numbers, epochs' meaning.
+ * A replica stores everything that is persistent on one node: records, chunks, the intents of
+ * multi-key transactions, and the node's metadata (identity, view of the cluster, marks). It
+ * enforces the last-writer-wins rule inside the transaction. Placement, sequence numbers and the
+ * meaning of epochs are decided in cluster/.
  *
- * Two implementations: SQLite (qfs_sqlite_replica_open, the product) and an in-memory model with
- * faults (tests/sim). Callers use the qfs_replica_* wrappers at the end.
+ * QfsReplicaOps has two implementations. The product uses SQLite (qfs_sqlite_replica_open), and
+ * the simulator also has an in-memory model with fault injection (tests/sim).
  *
  * Invariants
- *  S1. A stored record is never replaced by an older version (record.h R2), except by
- *      record_apply(force), which repair uses on a node that is not in sync, and the
- *      node on tombstones that were collected elsewhere.
- *  S2. Nothing is visible to other connections before commit returned TRUE; after a FALSE from any
- *      writing call the transaction must be rolled back and the node counts as failed until
- *      reopened.
- *  S3. commit(durable=TRUE) returns TRUE only when this and every earlier commit is on stable
+ *  S1. A stored record is never replaced by an older version (in the order of
+ *      qfs_record_compare), except by record_apply with `force`. Repair uses `force` on a node
+ *      that is not in sync, and a node uses it on tombstones that were collected elsewhere.
+ *  S2. No change is visible to other connections before commit has returned TRUE. After any
+ *      writing call returns FALSE, the transaction must be rolled back, and the node counts as
+ *      failed until the replica is reopened.
+ *  S3. A durable commit returns TRUE only when it and every earlier commit are on stable
  *      storage.
- *  S4. Records and chunks returned have passed their checksum; a bad one gives
- *      QFS_REPLICA_ERROR_BAD_ROW, and bad_row tells which it is.
+ *  S4. Every record and chunk that is returned has passed its checksum. A corrupt row yields
+ *      QFS_REPLICA_ERROR_BAD_ROW, and bad_row identifies the row.
  *
- * Threading: one thread at a time per object, no owner thread. A writer object is used by its
- * node's thread; reader objects (open_reader) see committed data only and are pooled by their
- * users. Ownership: out parameters are owned by the caller; untouched on failure.
- * Errors: GError in QFS_REPLICA_ERROR.
+ * Threading: any thread may use an object, but only one at a time. Calls block on disk I/O. A
+ * writer object is used by its node's thread. Reader objects see only committed data and are
+ * pooled by their users.
+ * Ownership: the caller owns the out parameters, which are untouched on failure.
+ * Errors: functions return FALSE or NULL and set a GError in the domain QFS_REPLICA_ERROR.
  */
 #pragma once
 
@@ -34,152 +36,180 @@ G_BEGIN_DECLS
 #define QFS_REPLICA_ERROR (qfs_replica_error_quark())
 GQuark qfs_replica_error_quark(void);
 typedef enum {
-  QFS_REPLICA_ERROR_IO,       /* SQLite or the operating system failed */
-  QFS_REPLICA_ERROR_NO_SPACE, /* the disk is full; nothing of the transaction is kept */
-  QFS_REPLICA_ERROR_CORRUPT,  /* the file is damaged */
-  /* one record or chunk does not match its checksum; the others are not affected */
+  QFS_REPLICA_ERROR_IO,       /* SQLite or the operating system reported a failure. */
+  QFS_REPLICA_ERROR_NO_SPACE, /* The disk is full. No part of the transaction is kept. */
+  QFS_REPLICA_ERROR_CORRUPT,  /* The replica's files are corrupt. */
+  /* One record or chunk does not match its checksum. Other rows are not affected. */
   QFS_REPLICA_ERROR_BAD_ROW,
-  QFS_REPLICA_ERROR_FORMAT,  /* of another schema */
-  QFS_REPLICA_ERROR_FOREIGN, /* a database, but no replica; or of another node or store */
-  QFS_REPLICA_ERROR_ABSENT,  /* no replica there and create was not asked for */
+  QFS_REPLICA_ERROR_FORMAT, /* The database has a different schema version. */
+  /* The file is not a replica, or it belongs to another node or store. */
+  QFS_REPLICA_ERROR_FOREIGN,
+  /* The directory has no replica, and the caller did not ask to create one. */
+  QFS_REPLICA_ERROR_ABSENT,
 } QfsReplicaError;
 
 typedef enum {
-  QFS_APPLY_APPLIED, /* stored */
-  /* this very version was already stored (seq is raised if the new one is higher) */
+  QFS_APPLY_APPLIED, /* The record was stored. */
+  /* The same version was already stored. Its sequence number is raised if the new one is higher. */
   QFS_APPLY_SAME,
-  QFS_APPLY_SUPERSEDED, /* a newer version is stored; nothing changed */
+  QFS_APPLY_SUPERSEDED, /* A newer version is already stored, so nothing changed. */
 } QfsApplyResult;
 
 #define QFS_NODES_MAX 64
 #define QFS_VIEW_SETS_MAX 64
 #define QFS_PARTIAL_STARTS_MAX 16
-/* Left marks that are no operations. What the node holds is not to be believed. */
+/* Special values of QfsView.left_mark, which are not sequence numbers. This first value means
+ * that the node's data must not be trusted. */
 #define QFS_MARK_UNUSABLE G_MAXUINT64
-/* The same, and the operator has accepted the loss of what only that node held. */
+/* The node's data must not be trusted, and the operator has accepted the loss of any data that
+ * only this node held. */
 #define QFS_MARK_EVICTED (G_MAXUINT64 - 1)
-/* It was emptied in this epoch (QfsNodeMeta.wiped), and what it holds since then is sound but not
- * all. */
+/* The node was emptied in `epoch` (see QfsNodeMeta.wiped). The data that it has received since
+ * then is valid but incomplete. */
 #define QFS_MARK_FILLING(epoch) (G_GUINT64_CONSTANT(1) << 63 | (epoch))
-/* Beside a mark: N or K changed meanwhile, so that it may lack keys from before the mark, too. */
+/* Flag that is ORed into a left mark. N or K changed while the node was out of sync, so the node
+ * may also lack keys that were written before the mark. */
 #define QFS_MARK_INCOMPLETE (G_GUINT64_CONSTANT(1) << 62)
-/* QfsView.no_strays_up_to: nowhere else are rows at all. */
+/* Value of QfsView.no_strays_up_to which means that no node has rows of keys that do not belong
+ * on it. */
 #define QFS_NO_STRAYS G_MAXUINT64
-typedef guint64 QfsNodeSet; /* bit i-1 stands for node i */
+typedef guint64 QfsNodeSet; /* A set of nodes. Bit i-1 stands for node i. */
 
-/* An in-sync set and the number of replicas of its time: together they say who held a key. */
+/* An in-sync set and the replica count (K) that applied at the same time. Together they
+ * determine which nodes stored a given key. */
 typedef struct {
-  QfsNodeSet nodes; /* 0: too many sets to remember */
+  QfsNodeSet nodes; /* The in-sync nodes, or 0 if there were too many sets to record. */
   guint32 replicas;
 } QfsViewSet;
 
-/* A start went on without having met all nodes: of operations before it nothing else counts where a
- * version of a key is found that was acknowledged, if at all, under the first `n_sets` unsettled
- * sets, and these nodes suffice to know it. */
+/* Records a start of the store that proceeded without reaching all nodes. The entry applies to a
+ * key if the nodes that were reached must have seen every version of the key that was
+ * acknowledged under the first `n_sets` entries of QfsView.unsettled. For such a key, any other
+ * write from before the start is discarded when it turns up later. */
 typedef struct {
-  guint64 below; /* number of the first operation that is not before it */
+  guint64 below; /* Lowest sequence number that was issued by this start or later. */
   guint64 n_sets;
-  QfsNodeSet seen;     /* nodes that it met */
-  QfsNodeSet given_up; /* what only these had is lost by decision */
+  QfsNodeSet seen; /* The nodes that the start reached. */
+  /* Evicted nodes. The operator accepted the loss of data that only they had. */
+  QfsNodeSet given_up;
 } QfsPartialStart;
 
-/* Configuration and membership that a majority of nodes remembers; see
- * cluster/replicas/membership/view.h for meaning. */
+/* The configuration and membership of the store, as persisted on a majority of the nodes. See
+ * cluster/replicas/membership/view.h. */
 typedef struct {
-  char store[37];   /* UUID text of the store */
-  guint32 nodes;    /* N */
-  guint32 replicas; /* K */
-  /* N before it: a majority of those must know of the change, too; 0: no change */
+  char store[37];   /* UUID of the store as text. */
+  guint32 nodes;    /* Number of nodes (N). */
+  guint32 replicas; /* Number of replicas of each key (K). */
+  /* The previous node count while N is changing, otherwise 0. A majority of the previous nodes
+   * must also learn of the change. */
   guint32 former_nodes;
   guint64 epoch;
-  QfsNodeSet in_sync; /* nodes that have all that was acknowledged */
-  QfsNodeSet base;    /* the set for which in-sync nodes hold everything */
-  /* node i-1: settled mark when it left the in-sync set; or as above */
+  QfsNodeSet in_sync; /* Nodes that have every acknowledged version that belongs on them. */
+  QfsNodeSet base;    /* The nodes among which all keys were last placed completely. */
+  /* For node i, element i-1 is the durable mark at the time when the node left the in-sync set,
+   * or one of the QFS_MARK_* values. */
   guint64 left_mark[QFS_NODES_MAX];
-  guint64 generation[QFS_NODES_MAX]; /* least generation that node i-1's file shows */
-  guint32 n_unsettled; /* sets of the epochs since the settled mark, without repeats */
+  /* For node i, element i-1 is the lowest generation that the node's database may have. A lower
+   * one indicates an outdated copy. */
+  guint64 generation[QFS_NODES_MAX];
+  /* Number of entries in `unsettled`, which lists the distinct in-sync sets of the epochs since
+   * the durable mark. */
+  guint32 n_unsettled;
   QfsViewSet unsettled[QFS_VIEW_SETS_MAX];
-  /* of operations up to here only a key's owners have rows; or QFS_NO_STRAYS */
+  /* Writes up to this sequence number have rows only on the nodes that own their keys. May be
+   * QFS_NO_STRAYS. */
   guint64 no_strays_up_to;
-  guint64 void_below; /* of operations below this only what in-sync nodes have counts */
-  /* starts since then that met too few nodes to say so of all keys, in their order */
+  /* A write with a sequence number below this one is valid only if the in-sync nodes have it. */
+  guint64 void_below;
+  /* Number of entries in `partial_starts`. That array lists, oldest first, the later starts that
+   * reached too few nodes to advance void_below for all keys. */
   guint32 n_partial_starts;
   QfsPartialStart partial_starts[QFS_PARTIAL_STARTS_MAX];
 } QfsView;
 
-/* Durable facts of one node beside its data. */
+/* The metadata that a node persists in addition to its records and chunks. */
 typedef struct {
-  guint32 node;           /* own number, from 1 */
-  guint64 generation;     /* raised at each opening that a majority remembers */
-  guint64 promised_epoch; /* operations of older epochs are refused */
-  guint64 mark;           /* every operation up to here that concerned this node is durable here */
-  guint64 settled;        /* known: every operation up to here is durable on all its holders */
-  guint64 ceiling;        /* the clock issued no timestamp above this */
-  guint64 numbers;        /* no file has a greater number */
-  guint64 wiped;          /* epoch in which it was emptied last; 0: never */
-  /* known: nothing above this operation was acknowledged, and all up to it is settled ... */
+  guint32 node; /* This node's number, starting at 1. */
+  /* The epoch of the latest opening of this replica that a majority of the nodes has recorded. */
+  guint64 generation;
+  guint64 promised_epoch; /* The node refuses operations of epochs older than this one. */
+  guint64 mark; /* Every write for this node up to this sequence number is on its stable storage. */
+  /* The durable mark as this node knows it. Every write up to this sequence number is on stable
+   * storage on all of its replicas. */
+  guint64 settled;
+  guint64 ceiling; /* Upper bound of the timestamps that the store's clock has issued. */
+  guint64 numbers; /* Upper bound of the file numbers that have been issued. */
+  guint64 wiped;   /* Epoch in which the replica was last emptied, or 0 if never. */
+  /* The idle marker. All writes up to this sequence number are durable, and no later write was
+   * acknowledged, unless `woken` is greater. */
   guint64 rested;
-  /* ... unless this is greater: the first operation since then; 0: none.
-   * cluster/replicas/replication/idle.c */
+  /* Sequence number of the first write after an idle period, or 0 if none. A value above
+   * `rested` cancels the idle marker. See cluster/replicas/replication/idle.c. */
   guint64 woken;
   gboolean has_view;
   QfsView view;
 } QfsNodeMeta;
 
-/* A row of a long value: a whole chunk, or a *patch* of some of its bytes (record.h R5). */
+/* One row of a large value. It holds either a whole chunk or a patch, which overlays some bytes
+ * of the chunk's older rows. */
 typedef struct {
   QfsObjectId object;
-  guint64 index; /* bytes [index * QFS_CHUNK_SIZE, ...) */
-  /* number of the write that brought it (record.h R5); 0: staged */
+  guint64 index; /* The chunk starts at byte index * QFS_CHUNK_SIZE of the value. */
+  /* Number of the write that created this row, or 0 for a staged chunk. */
   guint64 version;
   guint64 seq;
   gboolean is_patch;
-  gboolean has_patches; /* qfs_replica_chunk only: `data` is of this row and of later patches */
-  guint32 offset;       /* of a patch: where `data` lies in the chunk; else 0 */
-  GBytes *data; /* at most QFS_CHUNK_SIZE; what is missing reads as zeros; NULL in listings */
+  /* Set only by qfs_replica_chunk, when later patches have been applied to `data`. */
+  gboolean has_patches;
+  guint32 offset; /* Byte offset of a patch within its chunk; 0 for a whole chunk. */
+  /* At most QFS_CHUNK_SIZE bytes, or NULL in listings. Missing bytes read as zeros. */
+  GBytes *data;
 } QfsChunk;
 
-/* XXH3 over all fields of the row, with `data` for its own. */
+/* Returns the XXH3 checksum of a chunk row, using `data` in place of chunk->data. */
 guint64 qfs_chunk_checksum(const QfsChunk *chunk, GBytes *data);
-void qfs_chunk_free(QfsChunk *chunk); /* accepts NULL */
+void qfs_chunk_free(QfsChunk *chunk); /* Accepts NULL. */
+/* Returns a newly allocated copy of the chunk that shares its data. */
 QfsChunk *qfs_chunk_copy(const QfsChunk *chunk);
-/* By object, index, version: <0, 0, >0. */
+/* Compares two chunks by object, then index, then version. Returns <0, 0 or >0. */
 int qfs_chunk_order(const QfsChunk *a, const QfsChunk *b);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChunk, qfs_chunk_free)
 
-/* A batch over several keys that was decided and is to be rolled forward. */
+/* The stored decision of a transaction on several keys. Recovery rolls it forward. */
 typedef struct {
   guint64 id;
-  GPtrArray *records; /* QfsRecord */
+  GPtrArray *records; /* The QfsRecord objects that the transaction writes. */
 } QfsIntent;
-/* takes a reference; `records` may be NULL */
+/* Creates an intent that holds a new reference to `records`, which may be NULL. */
 QfsIntent *qfs_intent_new(guint64 id, GPtrArray *records);
-void qfs_intent_free(QfsIntent *intent); /* accepts NULL */
+void qfs_intent_free(QfsIntent *intent); /* Accepts NULL. */
 
 typedef struct {
-  guint64 records; /* rows that are neither tombstones nor of the past */
+  guint64 records; /* Number of records, excluding tombstones and history. */
   guint64 tombstones;
   guint64 chunks;
-  guint64 value_bytes; /* of all records: qfs_record_value_bytes */
-  guint64 bytes;       /* of the file and its WAL */
-  guint64 reusable;    /* bytes of the file that hold nothing: writes go there before it grows */
-  guint64 owed;        /* bytes by which the file grows once the log is moved into it */
-  guint64 disk;        /* the file system that holds it: those with the same number share it */
-  guint64 disk_total, disk_free; /* bytes of the file system that holds it, free to this user */
-  guint64 disk_reserved;         /* ... and free to root alone */
+  guint64 value_bytes; /* Sum of qfs_record_value_bytes over all records. */
+  guint64 bytes;       /* Total size of the database, WAL, redo log and chunk file. */
+  /* Free bytes inside the replica's files, which writes use before the files grow. */
+  guint64 reusable;
+  guint64 owed; /* Bytes by which the database file will grow when the logs are checkpointed. */
+  guint64 disk; /* Device number of the file system. Replicas with equal numbers share a disk. */
+  /* Size of the file system, and the space available to this user, in bytes. */
+  guint64 disk_total, disk_free;
+  guint64 disk_reserved; /* Free bytes that only root may use. */
   guint64 disk_files, disk_files_free;
-  gboolean is_quarantine_gone; /* no damaged replica lies beside it, or not any more */
+  gboolean is_quarantine_gone; /* TRUE if the directory contains no quarantined replica. */
 } QfsReplicaStats;
 
-/* A row that does not match its checksum. What names it is as it is stored, and may be damaged,
- * too, unless the row was asked for by it. */
+/* Identifies a row that does not match its checksum. The key or chunk id is reported as stored,
+ * so it may itself be corrupt unless the row was looked up by it. */
 typedef struct {
   gboolean is_chunk;
-  char *key;      /* of a record */
-  QfsChunk chunk; /* no data */
+  char *key;      /* Key of the row, if the row is a record. */
+  QfsChunk chunk; /* Id of the row, if the row is a chunk. Its `data` is NULL. */
 } QfsBadRow;
-QfsBadRow *qfs_bad_row_copy(const QfsBadRow *bad); /* accepts NULL */
-void qfs_bad_row_free(QfsBadRow *bad);             /* accepts NULL */
+QfsBadRow *qfs_bad_row_copy(const QfsBadRow *bad); /* Returns a new copy. Accepts NULL. */
+void qfs_bad_row_free(QfsBadRow *bad);             /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBadRow, qfs_bad_row_free)
 
 typedef struct QfsReplica QfsReplica;
@@ -187,123 +217,140 @@ typedef struct QfsReplica QfsReplica;
 typedef struct {
   void (*close)(QfsReplica *self);
 
-  /* Transactions (writer objects only). Reads on a writer see its own transaction. */
+  /* Transactions are available on writer objects only. Reads on a writer see the changes of its
+   * open transaction. */
   gboolean (*begin)(QfsReplica *self, GError **error);
   gboolean (*commit)(QfsReplica *self, gboolean durable, GError **error);
-  void (*rollback)(QfsReplica *self); /* does nothing when no transaction is open */
+  void (*rollback)(QfsReplica *self); /* Does nothing if no transaction is open. */
 
-  /* Metadata. Storing outside begin/commit is a programmer's error. */
+  /* Load and store the node's metadata. Calling meta_store outside a transaction is a
+   * programming error. */
   gboolean (*meta_load)(QfsReplica *self, QfsNodeMeta *out_meta, GError **error);
   gboolean (*meta_store)(QfsReplica *self, const QfsNodeMeta *meta, GError **error);
 
-  /* Records. *out_record is NULL and the result TRUE when there is no row; tombstones are
-   * returned. */
+  /* Reads the record of `key`, which may be a tombstone. If the key has no row, sets *out_record
+   * to NULL and returns TRUE. */
   gboolean (*record_get)(QfsReplica *self, const char *key, QfsRecord **out_record, GError **error);
+  /* Stores `record` unless the same or a newer version is already stored. With `force`, replaces
+   * the stored row unconditionally. */
   gboolean (*record_apply)(QfsReplica *self, const QfsRecord *record, gboolean force,
                            QfsApplyResult *out_result, GError **error);
+  /* Deletes the row of `key`, if there is one, without leaving a tombstone. */
   gboolean (*record_remove)(QfsReplica *self, const char *key, GError **error);
-  /* Records with (seq, key) > (after_seq, after_key) in that order, tombstones included, until
-   * `limit` records or about 1 MiB; appended to `out` (element-type QfsRecord, owned by the array).
-   * after_key NULL: every record with seq > after_seq. */
+  /* Appends to `out` the records that follow (after_seq, after_key) in (seq, key) order,
+   * including tombstones. Stops after `limit` records or about 1 MiB. If after_key is NULL, the
+   * scan starts at the first record with seq > after_seq. The array owns the QfsRecord
+   * references. */
   gboolean (*record_scan)(QfsReplica *self, guint64 after_seq, const char *after_key, guint limit,
                           GPtrArray *out, gboolean *out_more, GError **error);
-  /* Children of directory `dir` with name > `after` (NULL: from the first) in memcmp order of
-   * names, tombstones included, tails left out (empty) except for symlinks. `whole`: with all
-   * tails, and about 1 MiB at most. The root record is no child of the root. */
+  /* Appends to `out` the children of directory `dir` whose names sort after `after` (all
+   * children if NULL), in memcmp order, including tombstones. Tails are left empty except for
+   * symlinks and links. With `whole`, all tails are read and the result is limited to about 1
+   * MiB. The root record is not a child of the root. */
   gboolean (*record_list)(QfsReplica *self, const char *dir, const char *after, guint limit,
                           gboolean whole, GPtrArray *out, gboolean *out_more, GError **error);
-  /* Living records of the file of this number, tails left out (empty); appended to
-   * `out`: itself, its LINKs, and where it was renamed, and the replica has not heard of that, its
-   * former name. */
+  /* Appends to `out` the current records that carry this file number, with empty tails. These
+   * are the file itself and its hard links. If this replica has not seen a rename of the file,
+   * the old name is included too. */
   gboolean (*numbered)(QfsReplica *self, guint64 number, GPtrArray *out, GError **error);
-  /* How many records and chunks record_scan and chunk_scan find above after_seq. Where there are
-   * more than a million all that are stored may be counted. */
+  /* Counts the records and chunks that record_scan and chunk_scan would return after after_seq.
+   * If a count exceeds one million, the total number of stored rows may be returned instead. */
   gboolean (*count_after)(QfsReplica *self, guint64 after_seq, guint64 *out_records,
                           guint64 *out_chunks, GError **error);
-  /* As record_scan, of tombstones only. */
+  /* Works like record_scan, but returns only tombstones. */
   gboolean (*tombstone_scan)(QfsReplica *self, guint64 after_seq, const char *after_key,
                              guint limit, GPtrArray *out, gboolean *out_more, GError **error);
 
-  /* Chunks. chunk_get: the row of (object, index) with the greatest version <= max_version. None:
-   * *out_chunk NULL; *out_newer (may be NULL) tells whether a row with a greater version exists. A
-   * chunk without data is *lost*: no good copy of it is left. chunk_put stores it where there is no
-   * row of its name yet; from then on it is a bad row for all but chunk_scan, which tells it as it
-   * was put. */
+  /* Stores a chunk row. A chunk without data is a lost chunk, meaning that no good copy of it is
+   * left. A lost chunk is stored only if no row with its id exists. It then reads as a corrupt
+   * row, except in chunk_scan, which returns it without data. */
   gboolean (*chunk_put)(QfsReplica *self, const QfsChunk *chunk, GError **error);
+  /* Reads the row of (object, index) with the greatest version <= max_version, or sets
+   * *out_chunk to NULL if there is none. In that case *out_newer (may be NULL) reports whether a
+   * row with a greater version exists. */
   gboolean (*chunk_get)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 max_version,
                         QfsChunk **out_chunk, gboolean *out_newer, GError **error);
-  /* Removes versions of (object, index) from `from` on that are older than `keep`. */
+  /* Removes the rows of (object, index) whose version is at least `from` and less than `keep`. */
   gboolean (*chunk_trim)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 from,
                          guint64 keep, GError **error);
-  /* Removes exactly this version. */
+  /* Removes the chunk row with exactly this object, index and version. */
   gboolean (*chunk_remove)(QfsReplica *self, QfsObjectId object, guint64 index, guint64 version,
                            GError **error);
-  /* Removes at most `limit` rows of the object; *out_more tells whether some are left. */
+  /* Removes at most `limit` chunk rows of the object. Sets *out_more if rows remain. */
   gboolean (*object_drop)(QfsReplica *self, QfsObjectId object, guint limit, gboolean *out_more,
                           GError **error);
-  /* Chunks after (after_seq, after object, index, version) in (seq, object, index, version) order;
-   * `after` NULL: every chunk with seq > after_seq. with_data FALSE leaves data NULL. */
+  /* Appends to `out` the chunks that follow (after_seq, `after`) in (seq, object, index,
+   * version) order. If `after` is NULL, the scan starts at the first chunk with seq > after_seq.
+   * Without with_data, each chunk's `data` is NULL. */
   gboolean (*chunk_scan)(QfsReplica *self, guint64 after_seq, const QfsChunk *after,
                          gboolean with_data, guint limit, GPtrArray *out, gboolean *out_more,
                          GError **error);
 
-  /* Records from after_key (NULL: from the first) to until_key (NULL: to the last) in the order of
-   * directories and names in them, at most `limit` rows or about 1 MiB. Without `whole` tails are
-   * left out and not verified. Rows that are bad go to `bad` (element-type QfsBadRow), not to
-   * `out`. *out_end (newly allocated): the last key that was looked at, until_key if there is no
-   * more. Both orders of keys here are qfs_key_order. */
+  /* Reads the records after after_key, up to and including until_key, in the order of
+   * qfs_key_order. A NULL bound is open. Stops after `limit` rows or about 1 MiB. Without
+   * `whole`, tails are neither read nor verified. Corrupt rows are appended to `bad` (as
+   * QfsBadRow) instead of `out`. *out_end receives a newly allocated copy of the last key
+   * examined, or of until_key if the range is exhausted. */
   gboolean (*record_walk)(QfsReplica *self, const char *after_key, const char *until_key,
                           gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                           char **out_end, gboolean *out_more, GError **error);
 
-  /* Bad rows. The one of the latest QFS_REPLICA_ERROR_BAD_ROW; valid until the next call. */
+  /* Returns the row that caused the latest QFS_REPLICA_ERROR_BAD_ROW. The result is valid until
+   * the next call on this replica. */
   const QfsBadRow *(*bad_row)(QfsReplica *self);
-  /* Digest of the row as it is stored, whether its checksum holds or not; 0: there is none. */
+  /* Computes the fingerprint of the key's row, which is a digest of the stored columns, whether
+   * or not their checksum is valid. The fingerprint is 0 if there is no row. */
   gboolean (*record_print)(QfsReplica *self, const char *key, guint64 *out_print, GError **error);
-  /* The row goes if it is still the one of `print`, and `record`, unless it is NULL, takes its
-   * place. *out_done: it was. A row that is bad never says which version it was: so a late request
-   * must not take a later one. */
+  /* Replaces the key's row with `record`, or removes the row if `record` is NULL, provided that
+   * the row still has the given fingerprint. Sets *out_done if it had. The fingerprint keeps a
+   * delayed request from overwriting a newer row, since the version of a corrupt row is unknown. */
   gboolean (*record_repair)(QfsReplica *self, const char *key, guint64 print,
                             const QfsRecord *record, gboolean *out_done, GError **error);
 
-  /* The same of the chunk row with exactly this object, index and version. chunk_exact: its data,
-   * verified; *out_chunk NULL: there is none. chunk_repair with `print` 0: there is no row, and
-   * `chunk` takes the empty place. A lost chunk takes the place of a bad row, too. */
+  /* Reads and verifies the chunk row with exactly the object, index and version of `id`. Sets
+   * *out_chunk to NULL if there is no such row. */
   gboolean (*chunk_exact)(QfsReplica *self, const QfsChunk *id, QfsChunk **out_chunk,
                           GError **error);
+  /* Computes the fingerprint of a chunk row, as record_print does for a record. */
   gboolean (*chunk_print)(QfsReplica *self, const QfsChunk *id, guint64 *out_print, GError **error);
+  /* Replaces or removes a chunk row, as record_repair does for a record. A fingerprint of 0
+   * means that the row is missing, and `chunk` is then inserted. A lost chunk may also replace a
+   * corrupt row. */
   gboolean (*chunk_repair)(QfsReplica *self, const QfsChunk *id, guint64 print,
                            const QfsChunk *chunk, gboolean *out_done, GError **error);
-  /* Chunk rows after `after` (NULL: from the first) up to `until` (NULL: to the last) in (object,
-   * index, version) order, at most `limit`; bad ones go to `bad`. Without `whole` data is left out
-   * and not verified. */
+  /* Reads at most `limit` chunk rows after `after`, up to and including `until`, in (object,
+   * index, version) order. A NULL bound is open. Corrupt rows are appended to `bad`. Without
+   * `whole`, the data is neither read nor verified. */
   gboolean (*chunk_walk)(QfsReplica *self, const QfsChunk *after, const QfsChunk *until,
                          gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                          gboolean *out_more, GError **error);
-  /* Chunks after `after` (NULL: from the first) in (object, index, version) order, without data. */
+  /* Lists at most `limit` chunks without their data, in (object, index, version) order. The list
+   * starts after `after`, or at the first chunk if that is NULL. */
   gboolean (*chunk_list)(QfsReplica *self, const QfsChunk *after, guint limit, GPtrArray *out,
                          gboolean *out_more, GError **error);
-  /* Records that name the object, tails left out (empty). */
+  /* Appends to `out` the records that refer to the object, with empty tails. */
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);
 
-  /* Intents. `records` is not empty; an intent of the same id is replaced. */
+  /* Stores an intent, replacing any intent with the same id. `records` must not be empty. */
   gboolean (*intent_put)(QfsReplica *self, guint64 id, GPtrArray *records, GError **error);
-  /* *out_records NULL: there is none. */
+  /* Reads the records of an intent. Sets *out_records to NULL if there is no such intent. */
   gboolean (*intent_get)(QfsReplica *self, guint64 id, GPtrArray **out_records, GError **error);
   gboolean (*intent_remove)(QfsReplica *self, guint64 id, GError **error);
   gboolean (*intent_list)(QfsReplica *self, GArray *out_ids /* guint64 */, GError **error);
 
-  /* Empties records, chunks and intents (not the metadata) within the transaction. */
+  /* Deletes all records, chunks and intents as part of the open transaction. The metadata is
+   * kept. */
   gboolean (*wipe)(QfsReplica *self, GError **error);
 
-  /* Moves the log into the file when it grew, or, with `everything` or on a disk with little
-   * space, all that readers let go of; cheap to call often, outside transactions. */
+  /* Checkpoints the logs into the database file if they have grown large. With `everything`, or
+   * when disk space is low, checkpoints all that readers no longer need. The call is cheap when
+   * nothing is due. It must be made outside a transaction. */
   gboolean (*checkpoint)(QfsReplica *self, gboolean everything, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
-  /* What a writer knows of its file; borrowed, NULL: nothing. */
+  /* Returns the writer's watch on the database file (borrowed), or NULL if there is none. */
   QfsFileWatch *(*watch)(QfsReplica *self);
-  /* Deletes what was quarantined in the replica's directory, to make space. TRUE: there was
-   * some. */
+  /* Deletes the quarantined replicas in this replica's directory to free disk space. Returns
+   * TRUE if there were any. */
   gboolean (*discard_quarantine)(QfsReplica *self);
 } QfsReplicaOps;
 
@@ -311,33 +358,37 @@ struct QfsReplica {
   const QfsReplicaOps *ops;
 };
 
+/* Closes and frees the replica, rolling back any open transaction. Accepts NULL. */
 static inline void qfs_replica_close(QfsReplica *replica) {
   if (replica != NULL)
     replica->ops->close(replica);
 }
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsReplica, qfs_replica_close)
 
-/* The bytes that a version with `spans` has at (object, index): its newest whole row, with its later
- * patches in it. *out_chunk NULL: there is no whole row. *out_newer (may be NULL): there is a row of
- * a write that is newer than `spans`, so that rows of this version may be gone. */
+/* Reads chunk `index` of `object` as seen by the version that has `spans`. The result is the
+ * version's newest whole row with its later patches applied, or NULL if there is no whole row.
+ * *out_newer (may be NULL) is set if a write newer than `spans` has a row, in which case rows of
+ * the requested version may already have been removed. */
 gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 index, GBytes *spans,
                            QfsChunk **out_chunk, gboolean *out_newer, GError **error);
 
-/* Opens (and with `create` makes) the SQLite replica in directory `dir` ("replica.db" in it) as its
- * only writer: WAL, exclusive use enforced by a lock file beside it. With create, the directory is
- * made too and a fresh file gets `node` as its number. Blocks for recovery of the log. */
+/* Opens the SQLite replica `dir`/replica.db as its only writer; a lock file enforces this. With
+ * `create`, a missing directory and database are created, and a new database gets `node` as its
+ * node number. With sync_always, every commit is durable. Blocks while the logs are recovered. */
 QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean create,
                                     gboolean sync_always, GError **error);
-/* A read-only connection to the same file. It sees what was committed by record_get, record_list
- * and directory; its scans of records see what is in the tables by now: write_buffer.h. */
+/* Opens a read-only connection to the replica in `dir`. Lookups and listings see all committed
+ * data, but scans see only the data that has reached the SQLite tables. write_buffer.h has the
+ * details. */
 QfsReplica *qfs_sqlite_replica_open_reader(const char *dir, GError **error);
 
-/* The version of the schema that files get; files of other ones are refused. */
+/* Returns the schema version of new databases. A database with any other version is refused. */
 guint qfs_sqlite_replica_schema(void);
 
-/* From now on nothing waits for the disk: for a process whose only store is deleted when it ends.
- * Before anything is opened. */
+/* Disables all syncs to disk in this process. This is meant for a process whose only store is
+ * deleted when it exits. Must be called before any replica is opened. */
 void qfs_sqlite_replica_sync_nothing(void);
+/* Returns FALSE if qfs_sqlite_replica_sync_nothing has disabled syncs. */
 gboolean qfs_sqlite_replica_syncs(void);
 
 G_END_DECLS

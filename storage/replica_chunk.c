@@ -1,4 +1,5 @@
-/* replica_chunk.c - the bytes of one chunk of a version, from its rows: qfs_replica_chunk. */
+/* replica_chunk.c - implements qfs_replica_chunk, which assembles one chunk of a version from
+ * its whole row and its patches. */
 #include "storage/broken.h"
 #include "storage/replica.h"
 

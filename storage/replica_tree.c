@@ -1,4 +1,5 @@
-/* replica_tree.c - see replica_tree.h. No state. */
+/* replica_tree.c - lookup, listing and reading of files on a single replica. This file keeps no
+ * state. */
 #include "storage/replica_tree.h"
 
 #include <string.h>
@@ -18,7 +19,8 @@ static const char *name_of(const QfsRecord *record) {
   return qfs_key_name(record->key);
 }
 
-/* Rows that are no tombstones, page by page, until there is one more than `limit`. */
+/* Collects the directory's rows page by page, skipping tombstones, until `out` has more than
+ * `limit` records or the directory ends. */
 static gboolean list(QfsReplica *replica, const char *dir, const char *after, guint limit,
                      GPtrArray *out, GError **error) {
   g_autofree char *from = g_strdup(after);
@@ -59,7 +61,7 @@ static void put_bytes(guint8 *buffer, guint64 from, guint64 to, guint64 at, GByt
     memcpy(buffer + (first - from), data + (first - at), last - first);
 }
 
-/* Has the replica any chunk of the object? */
+/* Sets *out_has to whether the replica stores any chunk of the object. */
 static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *out_has,
                            GError **error) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
@@ -72,7 +74,8 @@ static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *ou
   return TRUE;
 }
 
-/* Chunk rows of [from, to) of the value, where there are any. */
+/* Copies into `buffer` those bytes in the range [from, to) of the value for which the replica
+ * has chunk rows. */
 static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint64 from, guint64 to,
                             guint8 *buffer, QfsTreeBytes *out_where, GError **error) {
   gboolean found = FALSE, newer = FALSE, has = TRUE;
@@ -88,7 +91,8 @@ static gboolean read_chunks(QfsReplica *replica, const QfsRecord *record, guint6
     if (chunk != NULL)
       put_bytes(buffer, from, to, index * QFS_CHUNK_SIZE, chunk->data, record->tail_offset);
   }
-  /* Beside its record it was made; a rename leaves it where it was. */
+  /* Chunks are placed with the key that they were written for, and a rename does not move them.
+   * So the chunks of a renamed value may be on other nodes. */
   if (!found && from < end && record->object.placement != qfs_key_hash(record->key) &&
       !has_chunks(replica, record->object, &has, error))
     return FALSE;

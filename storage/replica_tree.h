@@ -1,11 +1,10 @@
-/* replica_tree.h - what one replica alone holds, for looking at: its rows as files.
+/* replica_tree.h - presents the rows of a single replica as a tree of files, for inspection.
  *
- * Owns: what a replica's rows look like as names, sizes and bytes. A replica holds some of the keys
- * only; tombstones are not shown. Leaves to others: whether the replica is whole, current, or of
- * use at all.
+ * A replica holds only some of the store's keys, and tombstones are not shown. These functions
+ * do not check whether the replica is complete, current or usable.
  *
- * Threading and errors: the replica's, which may be a reader. Each call sees the rows of its own
- * moments.
+ * Threading and errors: as in replica.h. The replica may be a reader. Each call sees the rows as
+ * they are while it runs, so successive calls may see different states.
  */
 #pragma once
 
@@ -13,22 +12,25 @@
 
 G_BEGIN_DECLS
 
+/* Says whether qfs_tree_read found the requested bytes on this replica. */
 typedef enum {
   QFS_TREE_HERE,
-  QFS_TREE_ELSEWHERE, /* a renamed value, of which other replicas have the chunks */
-  QFS_TREE_CHANGED,   /* that version's chunks were replaced meanwhile */
+  QFS_TREE_ELSEWHERE, /* The value was renamed, and its chunks are on other replicas. */
+  QFS_TREE_CHANGED,   /* The chunks of this version have been replaced in the meantime. */
 } QfsTreeBytes;
 
-/* *out_record NULL: there is nothing. */
+/* Reads the record of `key`. Sets *out_record to NULL if the key has no row or is deleted. */
 gboolean qfs_tree_lookup(QfsReplica *replica, const char *key, QfsRecord **out_record,
                          GError **error);
-/* What is in `dir` (qfs_dir_text) with name > `after` (NULL: from the first) by name, at most
- * `limit` (not 0); appended to `out` (owned by it), without tails but for symlinks. */
+/* Appends to `out` at most `limit` (> 0) entries of `dir`, sorted by name and starting after
+ * `after` (from the first if NULL). `dir` has the form that qfs_dir_text returns. The array owns
+ * the records. Their tails are empty except for symlinks and links. */
 gboolean qfs_tree_list(QfsReplica *replica, const char *dir, const char *after, guint limit,
                        GPtrArray *out, gboolean *out_more, GError **error);
-/* Bytes of the value `record`, cut at its size. *out_data is NULL unless *out_where is HERE. Chunks
- * that the replica lacks and holes look alike: both read as zeros, unless it has none at all of a
- * renamed value. */
+/* Reads up to `length` bytes at `offset` of the value `record`, stopping at the end of the
+ * value. *out_data is NULL unless *out_where is QFS_TREE_HERE. A chunk that this replica lacks
+ * cannot be distinguished from a hole and reads as zeros. The exception is a renamed value of
+ * which the replica has no chunk at all, which yields QFS_TREE_ELSEWHERE. */
 gboolean qfs_tree_read(QfsReplica *replica, const QfsRecord *record, guint64 offset, gsize length,
                        QfsTreeBytes *out_where, GBytes **out_data, GError **error);
 

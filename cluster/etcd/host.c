@@ -1,15 +1,17 @@
-/* host.c - see host.h: makes the parts of a host, and steps them in their order. */
+/* host.c - creates the components of a host, runs their step functions in order, and dispatches
+ * requests. */
 #include "cluster/etcd/requests/call.h"
 
 #include <string.h>
 
-/* A host that took no step for so long was stopped or asleep. That time counts for no deadline. */
+/* If the host has not run for this long, the process was stopped or the machine was suspended.
+ * That time does not count towards request deadlines. */
 #define ASLEEP_US G_USEC_PER_SEC
-/* Another host's clock is followed up to the year 2074, so that one broken clock cannot use up all
- * timestamps. */
+/* The host advances its clock to another host's timestamp only up to the year 2074, so that one
+ * broken clock cannot use up all timestamps. */
 #define CLOCK_FOLLOWED_MAX (G_GUINT64_CONSTANT(3) << 62)
 
-/* ---- steps ---- */
+/* ---- Running the step functions ---- */
 
 static void look_at_clock(EtcdHost *host) {
   const gint64 now_us = etcd_now_us(&host->io), slept_us = now_us - host->stepped_us;
@@ -50,7 +52,8 @@ void etcd_host_tick(EtcdHost *host, gboolean is_tight) {
   step(host);
 }
 
-/* `events` NULL: the mirror has missed commits. TRUE: a request of this session made it. */
+/* Passes a commit that the mirror has applied to the other components. `events` is NULL if the
+ * mirror has skipped commits. Returns TRUE if a request of this session made the commit. */
 static gboolean follow_commit(EtcdHost *host, GArray *events) {
   const EtcdHead head = etcd_head_read(&host->mirror);
   const EtcdCommit *own = events != NULL ? etcd_commits_match(&host->commits, &head, events) : NULL;
@@ -76,14 +79,16 @@ static void follow(GArray *events, gpointer data) {
     etcd_read_leases_follow(&host->read_leases, events, is_own);
 }
 
-/* ---- requests ---- */
+/* ---- Requests ---- */
 
-/* SYNC: etcd and the object store have synced all that they acknowledged. */
+/* Serves the requests that are answered immediately. SYNC is one of them, because etcd and the
+ * object store acknowledge only durable writes. */
 static void step_at_once(EtcdCall *call) {
   const QfsRequest *request = call->request;
   if (request->type == QFS_REQUEST_GC)
     etcd_collector_command(&call->host->collector);
-  if (request->type == QFS_REQUEST_REMOVE) { /* the collector removes it when no host keeps it */
+  /* Only unpin the orphaned file. Garbage collection deletes it when no host uses it. */
+  if (request->type == QFS_REQUEST_REMOVE) {
     const guint64 number = g_ascii_strtoull(strrchr(request->key, '/') + 1, NULL, 10);
     etcd_pins_set(&call->host->pins, etcd_orphan_id(number), FALSE);
   }
@@ -163,7 +168,7 @@ gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number) {
   return etcd_locks_is_lost(&host->locks, number);
 }
 
-/* ---- life ---- */
+/* ---- Creating and closing a host ---- */
 
 EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignFunc listener,
                         QfsChangeFunc watcher, gpointer user_data) {

@@ -1,10 +1,12 @@
-/* host.h - one mount's part of a store in etcd: a state machine without threads or sockets.
+/* host.h - the state machine that serves one mount of a store in etcd.
  *
- * It acts through env.h, so the simulator runs the code of the product. README.md beside this file
- * explains the protocol. The functions mean what those of QfsEngineOps mean.
+ * The host has no threads or sockets of its own. It acts only through env.h, so the simulator
+ * runs the same code as the real program. README.md in this folder explains the protocol.
+ * Functions that are named after an operation in QfsEngineOps behave like that operation, and
+ * requests report errors in their status.
  *
- * Threading: the thread of the environment, and never from within a callback of the host. Those
- * marked "any thread" may be called from anywhere, and never block.
+ * Threading: only the environment's thread may call these functions, and never from within a
+ * callback of the host. The exceptions are marked "any thread". No function blocks.
  */
 #pragma once
 
@@ -13,35 +15,43 @@
 
 G_BEGIN_DECLS
 
-/* The time between two calls of etcd_host_tick. */
+/* The interval at which etcd_host_tick must be called. */
 #define ETCD_TICK_MS 50
 
 typedef struct EtcdHost EtcdHost;
 
-/* `env` and `config` are borrowed. The host begins to join at its first tick. */
+/* Creates a host, which begins to join the store at its first tick. `env` and `config` are
+ * borrowed. */
 EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignFunc listener,
                         QfsChangeFunc watcher, gpointer user_data);
-/* Can it read, and has it a session, or has etcd no space for one? */
+/* Returns TRUE once the host has a session, or has found etcd too full to grant one. In the
+ * second case the host can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
-/* `is_tight`: etcd uses more than half of its quota, so history is to go early. */
+/* Runs the host's timers and step functions. `is_tight` means that etcd uses more than half of
+ * its quota, so its history should be compacted early. */
 void etcd_host_tick(EtcdHost *host, gboolean is_tight);
+/* Starts a request. Its `done` callback may run before this function returns. */
 void etcd_host_submit(EtcdHost *host, QfsRequest *request);
+/* Releases a staged object that will not be published, so that it is garbage collected. */
 void etcd_host_discard(EtcdHost *host, QfsObjectId object);
-/* Fills in `quorum`, `count` and what is about collecting; of `shared`: hosts, revision,
- * lease_left_ms, lost_locks, last_fault, lacks_bucket, has_met_damage, conflicts, sessions,
- * pieces_collected, compactions. */
+/* Fills in the host's part of the status: `quorum`, the counters and the garbage collection
+ * fields. In status->shared, which must be allocated, it sets hosts, revision, lease_left_ms,
+ * lost_locks, last_fault, lacks_bucket, has_met_damage, conflicts, sessions, pieces_collected
+ * and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 
-/* Any thread. */
+/* Any thread may call the following five functions. They implement the operations of the same
+ * name in QfsEngineOps. */
 void etcd_host_pin(EtcdHost *host, QfsObjectId object);
 void etcd_host_unpin(EtcdHost *host, QfsObjectId object);
 guint64 etcd_host_number(EtcdHost *host);
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us);
 gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number);
 
-/* Ends all requests and revokes the lease. After that the host asks nothing of the environment. */
+/* Aborts all requests and revokes the etcd lease. Afterwards the host sends no more requests to
+ * the environment. */
 void etcd_host_close(EtcdHost *host);
-/* After close, when the environment has called each `done`, and has ended the watch. */
+/* Frees a closed host. The environment must have completed all requests and ended the watch. */
 void etcd_host_free(EtcdHost *host);
 
 G_END_DECLS

@@ -1,7 +1,9 @@
-/* host_status.c - what a host tells of itself and of the others. */
+/* host_status.c - reports the status of this host and of the other hosts that have mounted the
+ * store. */
 #include "cluster/etcd/requests/call.h"
 
-/* Adds the keys of `table` to the counter at `offset` in the status of their sessions. */
+/* Counts the keys that each session has under the prefix `table`. Each count is added to the
+ * field at byte `offset` in that session's QfsHostStatus. */
 static void count_keys(const EtcdMirror *mirror, const char *table, const GArray *sessions,
                        GArray *hosts, glong offset) {
   ETCD_FOR_EACH (slot, mirror, table) {
@@ -31,7 +33,8 @@ static void list_hosts(const EtcdHost *host, GArray *hosts) {
              G_STRUCT_OFFSET(QfsHostStatus, locked_files));
 }
 
-/* The mirror is confirmed before each renewal, so several times in a lease. */
+/* Returns TRUE if the host has heard from etcd recently. A healthy host confirms its mirror
+ * before each lease renewal, and so several times per lease period. */
 static gboolean is_in_touch(const EtcdHost *host) {
   const gint64 confirmed_us = host->mirror.confirmed_us;
   const gint64 patience_ms = (gint64)host->config->etcd.lease_s * 500 + host->config->timeout_ms;

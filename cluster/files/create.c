@@ -1,4 +1,5 @@
-/* create.c - CREATE: directories, symbolic links, special and empty files; what a new file has. */
+/* create.c - the rule that creates directories, symlinks, special files and empty files, and the
+ * initial attributes of a new file. */
 #include "cluster/files/rules.h"
 
 #include <sys/stat.h>
@@ -41,7 +42,7 @@ static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
   return qfs_txn_refuse(txn, QFS_EXISTS);
 }
 
-/* A lost directory is made anew only for what is still in it. */
+/* Allows a lost directory to be recreated only if it still has entries. */
 static gboolean require_orphans(QfsTxn *txn) {
   gboolean is_empty;
   if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))
@@ -55,7 +56,8 @@ void qfs_rule_create(QfsTxn *txn) {
   if (!read_free_name(txn, &name) ||
       ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
     return;
-  /* F4. A directory takes the number and the floor of the last one of its name. */
+  /* A new directory inherits the number and the floor (deletion timestamp) of the previous
+   * directory with this name, so that keys deleted in that directory stay deleted. */
   const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
   guint64 timestamp, number = 0;
   if (last != NULL && request->number == 0 && !BROKEN(directory_number_forgotten))

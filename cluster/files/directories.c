@@ -1,11 +1,12 @@
-/* directories.c - what a change requires of the directories around it. */
+/* directories.c - checks on the directories affected by a change: existence, emptiness, loops
+ * and permissions. */
 #include "cluster/files/rules.h"
 
 gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
   const guint64 number = qfs_key_dir(key);
   const QfsHold hold = BROKEN(parent_not_held) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
   const QfsRecord *parent;
-  if (number <= QFS_ROOT_NUMBER) /* the root is never removed or replaced */
+  if (number <= QFS_ROOT_NUMBER) /* The root is never removed or replaced. */
     return TRUE;
   if (!txn->ops->directory(txn, number, hold, &parent))
     return FALSE;
@@ -32,7 +33,9 @@ gboolean qfs_has_entries(const QfsRecord *record) {
          (qfs_is_directory(record) || !qfs_record_exists(record));
 }
 
-/* Without the number of a directory nobody finds what was deleted in it. */
+/* If the record preserves no directory number, the tombstones of an earlier directory with this
+ * name cannot be found. Everything below the name up to the record's own timestamp then counts
+ * as deleted. */
 guint64 qfs_floor_of(const QfsRecord *record) {
   if (record == NULL)
     return 0;
@@ -67,7 +70,8 @@ gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
   if (request->may == NULL)
     return TRUE;
   g_autoptr(GPtrArray) above = g_ptr_array_new();
-  /* An entry keeps its directory. Without one, another directory could take the number. */
+  /* An existing entry prevents the removal of its directory. Without an entry the transaction
+   * must hold the directory, or another directory could take over its number. */
   QfsHold hold = qfs_record_exists(name->entry) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
   const QfsRecord *directory = NULL;
   for (guint64 at = qfs_key_dir(name->key); at != 0; at = qfs_key_dir(directory->key)) {

@@ -1,4 +1,4 @@
-/* files.c - which rule decides which request; and the shortest one, GET. */
+/* files.c - dispatches each request to its rule, and contains the rule for GET. */
 #include "cluster/files/rules.h"
 
 static void rule_get(QfsTxn *txn) {

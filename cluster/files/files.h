@@ -1,13 +1,17 @@
-/* files.h - what requests on names and values mean, for every engine: rules over kv.h.
+/* files.h - the semantics of file system requests, implemented once for all engines.
  *
- * The rules keep these invariants, whichever hosts run them at the same time:
- *  F1. Every name is in a directory that exists, and every directory is below the root.
- *  F2. No two files have one number.
- *  F3. A file with several names counts them, and goes with the last one.
- *  F4. A deleted key stays deleted for a write with an older timestamp, also when a directory on
- *      its path was removed, moved away or replaced since.
+ * Each request type has a rule: a function that reads through a transaction (kv.h) and decides
+ * what to write and what to answer. The rules maintain these invariants, even when several hosts
+ * run them concurrently:
+ * - F1. Every name is in a directory that exists, and every directory is reachable from the
+ *   root.
+ * - F2. No two files have the same number.
+ * - F3. A file with hard links stores their count, and is deleted with its last link.
+ * - F4. A write with an older timestamp never restores a deleted key, even if a directory on the
+ *   key's path has since been removed, moved or replaced.
  *
- * Threading: pure functions.
+ * Threading: the functions have no shared state and never block. A rule reports errors in
+ * txn->status.
  */
 #pragma once
 
@@ -15,22 +19,28 @@
 
 G_BEGIN_DECLS
 
-/* Runs the rule of txn->request: a GET, WRITE (not STAGE), CREATE, SETATTR, REMOVE, RENAME, LINK or
- * KEEP. The decision is in `txn`, unless the engine left a question unanswered. */
+/* Runs the rule for txn->request, which must be a GET, WRITE (except staging), CREATE, SETATTR,
+ * REMOVE, RENAME, LINK or KEEP. On return `txn` holds the decision, unless the engine could not
+ * answer one of the rule's queries yet. */
 void qfs_files_decide(QfsTxn *txn);
 
+/* Returns TRUE if the record is a directory. Accepts NULL. */
 static inline gboolean qfs_is_directory(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_DIRECTORY;
 }
-/* Is it a directory, or a tombstone that keeps the number of one? Accepts NULL. */
+/* Returns TRUE if the record is a directory, or a tombstone that preserves a directory's number.
+ * Accepts NULL. */
 gboolean qfs_has_entries(const QfsRecord *record);
-/* F4. The timestamp up to which all below the record's name counts as deleted; 0 for NULL. */
+/* Returns the record's floor, which is the timestamp up to which everything below its name
+ * counts as deleted. Returns 0 for NULL. */
 guint64 qfs_floor_of(const QfsRecord *record);
 
-/* As qfs_record_compare, by what two stores have in common: timestamp, kind and digest. `stored`
- * may be NULL. */
+/* Compares an imported version with the stored one (may be NULL), and returns a positive number
+ * if the imported version is newer. Unlike qfs_record_compare, it uses only fields that are
+ * comparable between stores: timestamp, kind and digest. */
 int qfs_import_order(const QfsRecord *version, const QfsRecord *stored);
-/* Are they versions of one file, in whichever stores? The time of birth tells. Accepts NULL. */
+/* Returns TRUE if two records, possibly from different stores, are versions of the same file.
+ * Files are identified by their kind and birth time. Accepts NULL. */
 gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b);
 
 G_END_DECLS

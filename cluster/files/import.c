@@ -1,6 +1,7 @@
-/* import.c - QFS_WRITE_IMPORT: a version from another store keeps its timestamp and attributes.
+/* import.c - the rule that imports a version from another store (QFS_WRITE_IMPORT).
  *
- * Numbers, counts of names and chunks belong to a store, so this store gives its own.
+ * The version keeps its timestamp and attributes. File numbers, link counts and chunk references
+ * are local to a store, so this store assigns its own.
  */
 #include "cluster/files/rules.h"
 
@@ -19,7 +20,8 @@ int qfs_import_order(const QfsRecord *version, const QfsRecord *stored) {
     return COMPARE(kind_rank(version), kind_rank(stored));
   if (version->digest != stored->digest)
     return COMPARE(version->digest, stored->digest);
-  /* QFS_REMOVE_PLACE numbers a tombstone, or renews it, and leaves its timestamp. */
+  /* Reserving a directory (QFS_REMOVE_PLACE) gives a tombstone a number or a later ctime without
+   * changing its timestamp. Such a tombstone counts as newer. */
   return !qfs_record_exists(version) && version->number != 0 &&
          (stored->number == 0 || version->attr.ctime_ns > stored->attr.ctime_ns);
 }
@@ -29,7 +31,8 @@ gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b) {
          a->attr.btime_ns == b->attr.btime_ns;
 }
 
-/* A hard link gives way to another file only at a later timestamp. */
+/* Requires the imported version to be newer than the stored one. If the import would replace a
+ * hard link to a different file, only timestamps are compared, and only a tombstone wins a tie. */
 static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks) {
   const QfsRecord *version = txn->request->version;
   const guint64 stored = qfs_name_timestamp(name);
@@ -39,7 +42,8 @@ static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks
   return is_newer || qfs_superseded(txn, qfs_name_dangles(name) ? name->entry : name->file, stored);
 }
 
-/* F1. */
+/* Keeps the directory tree connected: a new entry needs an existing parent, and a directory must
+ * be empty before a file or tombstone replaces it. */
 static gboolean require_tree(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *version = txn->request->version;
   if (!qfs_record_exists(name->entry))
@@ -48,7 +52,9 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *name) {
          qfs_require_empty(txn, name->entry);
 }
 
-/* F4. Directories and tombstones inherit the number and the floor of the name's last directory. */
+/* Returns TRUE if the imported directory or tombstone inherits the number and the floor
+ * (deletion timestamp) of the last directory with its name. This keeps the keys deleted in that
+ * directory deleted. */
 static gboolean inherits(const QfsRecord *version, const QfsRecord *base) {
   return qfs_has_entries(base) && (qfs_is_directory(version) || !qfs_record_exists(version));
 }
@@ -72,7 +78,7 @@ static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   record->attr = version->attr;
   record->attr.nlink = qfs_is_same_file(version, base) ? base->attr.nlink : 0;
   qfs_set_bytes(&record->xattrs, g_bytes_ref(version->xattrs));
-  if (!qfs_record_exists(version)) /* its grace period begins anew */
+  if (!qfs_record_exists(version)) /* Restart the grace period of an imported tombstone. */
     record->attr.ctime_ns = MAX(version->attr.ctime_ns, txn->ops->wall_ns(txn));
   if (request->flags & QFS_WRITE_STAGED) {
     record->object = request->object;
@@ -105,7 +111,8 @@ void qfs_rule_import(QfsTxn *txn) {
   if (!require_newer(txn, &name, unlinks) || !require_tree(txn, &name) ||
       !choose_number(txn, base, &number))
     return;
-  if (unlinks && version->kind == QFS_KIND_VALUE) { /* engines admit bytes in single writes only */
+  /* Engines accept file data only in a transaction with a single write. */
+  if (unlinks && version->kind == QFS_KIND_VALUE) {
     qfs_txn_refuse(txn, QFS_EXISTS);
     return;
   }

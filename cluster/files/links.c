@@ -1,8 +1,8 @@
-/* links.c - names and the files that they lead to; LINK.
+/* links.c - resolves names to files, and contains the rules that create hard links.
  *
- * A file with one name is the record at that name. With its second name the file moves to a key of
- * its own, "/link/NUMBER", and each name becomes a record of kind LINK. A name and the count in its
- * file change in one transaction (F3).
+ * A file with one name is stored in the record at that name. When the file gets a second name,
+ * it moves to its own key, "/link/NUMBER", and each name becomes a record of kind LINK. A name
+ * and the file's link count always change in the same transaction.
  */
 #include "cluster/files/rules.h"
 
@@ -97,7 +97,7 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name) {
   return TRUE;
 }
 
-/* ---- LINK ---- */
+/* ---- The rules for LINK ---- */
 
 static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   if (strcmp(txn->request->key, txn->request->key2) == 0)
@@ -119,7 +119,8 @@ static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 
-/* The arguments are the next timestamps of the file and of the new name. */
+/* Adds `to` as a hard link to the file of `from`. `of_file` is the timestamp for the file's next
+ * version, and `of_name` is the timestamp for the new name. */
 static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint64 of_file,
                      guint64 of_name) {
   QfsRecord *file;
@@ -168,7 +169,8 @@ static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
   return from->file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }
 
-/* T8 holds without a new timestamp: a LINK wins over a file, and more names win over fewer. */
+/* The new records win over the old ones without a new timestamp. At equal timestamps a LINK
+ * record wins over a file, and a higher link count wins over a lower one. */
 void qfs_rule_import_link(QfsTxn *txn) {
   QfsName from, to;
   if (read_importable(txn, &from, &to) && qfs_require_parent(txn, to.key) &&

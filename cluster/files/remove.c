@@ -1,4 +1,5 @@
-/* remove.c - REMOVE: unlink(2), rmdir(2) and `quorumfs delete` write a tombstone over a name. */
+/* remove.c - the rule for REMOVE, which writes a tombstone for unlink(2), rmdir(2) and `quorumfs
+ * delete`, and the rule for KEEP. */
 #include "cluster/files/rules.h"
 
 static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
@@ -13,14 +14,16 @@ static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
   return BROKEN(rmdir_full) || qfs_require_empty(txn, entry);
 }
 
-/* Of equal timestamps a tombstone wins, so a version with the last one can still be removed. */
+/* Chooses the timestamp of a tombstone. A tombstone wins over a version with an equal timestamp,
+ * so even a version with the maximum timestamp can be removed. */
 static gboolean choose_tombstone_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
   const gboolean is_given = (txn->request->flags & QFS_REMOVE_TIMESTAMP) != 0;
   *out = is_given ? txn->request->timestamp : G_MAXUINT64;
   return is_given || stored == G_MAXUINT64 || qfs_choose_timestamp(txn, stored, out);
 }
 
-/* F4. The tombstone keeps the number and the floor of the last directory of its name. */
+/* Returns a tombstone for `entry`. It preserves the number and the floor (deletion timestamp) of
+ * the last directory with this name, so that keys deleted in that directory stay deleted. */
 static QfsRecord *tombstone_over(QfsTxn *txn, const QfsRecord *entry, guint64 timestamp) {
   QfsRecord *tombstone = qfs_tombstone(txn, txn->request->key, timestamp);
   if (entry != NULL && (qfs_is_directory(entry) || !qfs_record_exists(entry))) {
@@ -30,7 +33,7 @@ static QfsRecord *tombstone_over(QfsTxn *txn, const QfsRecord *entry, guint64 ti
   return tombstone;
 }
 
-/* The tombstone is all that changes. */
+/* Removes a name in the simple case where only a tombstone has to be written. */
 static void remove_entry(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *entry = name->entry;
   guint64 timestamp;
@@ -44,7 +47,8 @@ static void remove_entry(QfsTxn *txn, const QfsName *name) {
     qfs_tell(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }
 
-/* The file changes, too: it has a key of its own, or gets one. */
+/* Removes a name whose file record must change too, because the name is a hard link or the file
+ * is moved to request->keep. */
 static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   const guint64 stored = qfs_name_timestamp(name);
   guint64 of_name;
@@ -78,7 +82,8 @@ static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
   return qfs_require_permission(txn, name);
 }
 
-/* QFS_REMOVE_PLACE. It needs the same permission as a delete of the absent name. */
+/* Reserves a directory number for an absent name (QFS_REMOVE_PLACE). This needs the same
+ * permission as deleting that name. */
 static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *entry = name->entry;
   guint64 number = entry != NULL ? entry->number : 0;
@@ -88,7 +93,8 @@ static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   }
   if (!require_permission_to_remove(txn, name) || (number == 0 && !qfs_choose_number(txn, &number)))
     return;
-  /* It deletes nothing new, and is collected no sooner than what is deleted below it now. */
+  /* This tombstone deletes nothing new. Its fresh ctime ensures that it is not garbage collected
+   * before the tombstones that are now written below it. */
   QfsRecord *tombstone = tombstone_over(txn, entry, entry != NULL ? entry->timestamp : 1);
   tombstone->number = number;
   tombstone->digest = qfs_floor_of(entry);
@@ -117,7 +123,8 @@ void qfs_rule_remove(QfsTxn *txn) {
     remove_entry(txn, &name);
 }
 
-/* KEEP: another host has removed the file without knowing that this one has it open. */
+/* Restores a file under an internal key after another host removed it without knowing that this
+ * host has it open. */
 void qfs_rule_keep(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   const QfsRecord *kept;

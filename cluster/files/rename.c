@@ -1,6 +1,8 @@
-/* rename.c - RENAME: two names change in one transaction, with the files of those that are links.
+/* rename.c - the rule for RENAME, which changes both names and any hard-linked files in one
+ * transaction.
  *
- * Keys name their directory by its number. So nothing below a renamed directory changes.
+ * A key refers to its directory by number, so renaming a directory does not change any key below
+ * it.
  */
 #include "cluster/files/rules.h"
 
@@ -20,7 +22,8 @@ static QfsStatus check_kinds(guint flags, const QfsRecord *from, const QfsRecord
   return qfs_is_directory(to) ? QFS_IS_DIRECTORY : QFS_OK;
 }
 
-/* Between two names of one file rename(2) succeeds, and does nothing. */
+/* Reads the source and the target, and checks that the rename is allowed. If both are names of
+ * the same file, the request succeeds without a change, as rename(2) does. */
 static gboolean read_movable(QfsTxn *txn, QfsName *from, QfsName *to) {
   if (strcmp(txn->request->key, txn->request->key2) == 0 || !qfs_names_read(txn, from, to))
     return FALSE;
@@ -45,8 +48,9 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
   return qfs_require_no_loop(txn, from->entry, to->key);
 }
 
-/* F4. Has anything been at the path that a directory goes to? The name's own record tells, or the
- * floor of a directory above it. */
+/* Determines whether anything has ever existed at the target path of a directory. This is the
+ * case if the target name has a record, or if one of its ancestors has a floor (deletion
+ * timestamp). */
 static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean *out) {
   guint64 floor = 0;
   if (to->entry == NULL && qfs_is_directory(from->entry) && !BROKEN(path_below_floor_is_new) &&
@@ -56,9 +60,14 @@ static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to
   return TRUE;
 }
 
-/* Writes the entry of `from` at `to`. Returns the next version of its file, borrowed.
- * A directory brings old versions to a path. If the path `is_used`, a new floor tells that they
- * replace all that was deleted there. The former floor belonged to the former path. */
+/* Writes the entry of `from` under the name `to`, and returns the next version of its file
+ * (borrowed).
+ *
+ * A moved directory brings old versions to its new path. If that path was used before
+ * (`is_used`), the directory gets a new floor (deletion timestamp), which marks everything
+ * previously at that path as deleted. The directory's old floor applied to its old path and is
+ * dropped.
+ */
 static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean is_used,
                              guint64 timestamp) {
   QfsRecord *moved =
@@ -73,7 +82,8 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
                      qfs_next_version(txn, from->file, from->file->key, timestamp));
 }
 
-/* Writes the old name: a whiteout of this number, or with 0 a tombstone. */
+/* Overwrites the source name of a rename with a whiteout that has the file number `whiteout`, or
+ * with a tombstone if `whiteout` is 0. */
 static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 timestamp) {
   if (whiteout != 0) {
     QfsRecord *special = qfs_new_file(txn->request, QFS_KIND_SPECIAL, whiteout, timestamp);

@@ -1,7 +1,10 @@
-/* rules.h - the rules, and the steps that they share; for cluster/files/ only.
+/* rules.h - the rule for each request type, and the steps that the rules share.
  *
- * A step returns FALSE when the rule is to return: the engine has no answer yet, or the step has
- * decided the request.
+ * This header is private to cluster/files/. A step that takes a transaction and returns gboolean
+ * returns FALSE when the rule must stop, either because the engine has no answer yet or because
+ * the step has decided the request. An error is stored in txn->status.
+ *
+ * Threading: the functions have no shared state and never block.
  */
 #pragma once
 
@@ -10,92 +13,110 @@
 
 G_BEGIN_DECLS
 
-void qfs_rule_write(QfsTxn *txn);   /* write.c */
-void qfs_rule_setattr(QfsTxn *txn); /* write.c */
-void qfs_rule_create(QfsTxn *txn);  /* create.c */
-void qfs_rule_remove(QfsTxn *txn);  /* remove.c */
-void qfs_rule_rename(QfsTxn *txn);  /* rename.c */
-void qfs_rule_keep(QfsTxn *txn);    /* remove.c */
-void qfs_rule_link(QfsTxn *txn);    /* links.c */
+void qfs_rule_write(QfsTxn *txn);   /* Decides a WRITE request (write.c). */
+void qfs_rule_setattr(QfsTxn *txn); /* Decides a SETATTR request (write.c). */
+void qfs_rule_create(QfsTxn *txn);  /* Decides a CREATE request (create.c). */
+void qfs_rule_remove(QfsTxn *txn);  /* Decides a REMOVE request (remove.c). */
+void qfs_rule_rename(QfsTxn *txn);  /* Decides a RENAME request (rename.c). */
+void qfs_rule_keep(QfsTxn *txn);    /* Decides a KEEP request (remove.c). */
+void qfs_rule_link(QfsTxn *txn);    /* Decides a LINK request (links.c). */
 
-void qfs_rule_import(QfsTxn *txn);      /* import.c */
-void qfs_rule_import_link(QfsTxn *txn); /* links.c */
+void qfs_rule_import(QfsTxn *txn);      /* Imports a version from another store (import.c). */
+void qfs_rule_import_link(QfsTxn *txn); /* Imports a hard link from another store (links.c). */
 
-/* ---- names and their files: links.c ---- */
+/* ---- Names and the files that they refer to (links.c) ---- */
 
-/* A key, and what it leads to. Records are borrowed, and may be tombstones or NULL. */
+/* A key and the file that it resolves to. The records are borrowed, and may be tombstones or
+ * NULL. */
 typedef struct {
   const char *key;
-  const QfsRecord *entry; /* what is at the key */
-  const QfsRecord *file;  /* the same; of a hard link, what is at the file's own key */
+  const QfsRecord *entry; /* The record stored at the key. */
+  /* The target file if `entry` is a hard link, and otherwise `entry` itself. */
+  const QfsRecord *file;
 } QfsName;
 
-/* Reads request->key. */
+/* Reads the record at request->key and, if it is a hard link, the file that it refers to. */
 gboolean qfs_name_read(QfsTxn *txn, QfsName *out);
-/* Reads request->key and request->key2, without following hard links yet. */
+/* Reads the records at request->key and request->key2, without following hard links. */
 gboolean qfs_names_read(QfsTxn *txn, QfsName *out_from, QfsName *out_to);
-/* Reads the files of those that are hard links; `b` may be NULL. */
+/* For each of the two names that is a hard link, reads the file that it refers to. `b` may be
+ * NULL. */
 gboolean qfs_names_follow(QfsTxn *txn, QfsName *a, QfsName *b);
-/* Is it a hard link whose file was lost with evicted nodes? */
+/* Returns TRUE if the name is a hard link whose file was lost when nodes were evicted. */
 gboolean qfs_name_dangles(const QfsName *name);
-/* The greater timestamp of entry and file; 0: there is neither. */
+/* Returns the greater of the timestamps of the directory entry and its file, or 0 if there is
+ * neither. */
 guint64 qfs_name_timestamp(const QfsName *name);
-/* Does a file stay when this name goes: under other names, or at request->keep? */
+/* Returns TRUE if the file survives the removal of this name, because it has other hard links or
+ * will be moved to request->keep. */
 gboolean qfs_name_is_outlived(const QfsTxn *txn, const QfsName *name);
-/* Writes what becomes of the file when this name goes; the caller writes the name. Returns the
- * file's next version, borrowed; NULL: the file is gone. */
+/* Updates, preserves or deletes a file that is losing this name. The caller writes the record
+ * for the name itself. Returns the file's next version (borrowed), or NULL if the file is
+ * deleted. */
 const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timestamp);
-/* The same for an import. The file's timestamp grows by 1 only, so that later versions from the
- * other store still win. QFS_OVERFLOW. */
+/* Like qfs_name_drop, but for an import. A surviving file's timestamp increases only by 1, so
+ * that later versions from the other store still win. Fails with QFS_OVERFLOW if the timestamp
+ * is at its maximum. */
 gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name);
 
-/* ---- directories: directories.c ---- */
+/* ---- Directories (directories.c) ---- */
 
-/* F1. The directory of `key` has to exist: QFS_NOT_FOUND. */
+/* Requires the parent directory of `key` to exist until the commit. Fails with QFS_NOT_FOUND
+ * otherwise. */
 gboolean qfs_require_parent(QfsTxn *txn, const char *key);
-/* F4. The highest floor of the directories above `key`. A new version of that timestamp or an older
- * one counts as deleted; with 0 none does. */
+/* Sets *out to the highest floor (deletion timestamp) of the directories above `key`. A new
+ * version with this timestamp or an older one counts as deleted. A result of 0 means that there
+ * is no floor. */
 gboolean qfs_read_floor(QfsTxn *txn, const char *key, guint64 *out);
-/* F1. QFS_NOT_EMPTY. */
+/* Fails the request with QFS_NOT_EMPTY unless `directory` is empty. */
 gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory);
-/* F1. `moved` must not get below itself at `key`: QFS_INVALID. */
+/* Fails the request with QFS_INVALID if moving the directory `moved` to `key` would put it
+ * inside its own subtree. */
 gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key);
-/* Asks request->may, if there is one. */
+/* Runs the request's permission callback (request->may), if there is one, and fails the request
+ * if the callback refuses. */
 gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name);
 
-/* ---- new files: create.c ---- */
+/* ---- New files (create.c) ---- */
 
-/* F2. The number that the request names, or a new one. */
+/* Sets *out to the file number given in the request, or to a newly allocated one. */
 gboolean qfs_choose_number(QfsTxn *txn, guint64 *out);
-/* An empty file at request->key with the request's attributes; a new reference. */
+/* Returns a new record for an empty file at request->key with the request's attributes. The
+ * caller owns the reference. */
 QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number, guint64 timestamp);
 
-/* ---- versions: versions.c ---- */
+/* ---- Versions (versions.c) ---- */
 
-/* A timestamp above `stored`, and no less than the clock's. QFS_OVERFLOW: there is none. */
+/* Chooses a timestamp that is greater than `stored` and not less than the clock's. Fails with
+ * QFS_OVERFLOW if `stored` is the maximum. */
 gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out);
-/* Compare-and-swap: `stored` has to have request->if_timestamp. QFS_STALE. */
+/* Implements compare-and-swap: fails the request with QFS_STALE unless the timestamp of `stored`
+ * equals request->if_timestamp. */
 gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored);
-/* The next version of `from`, at `key`, with the request's time as ctime; a new reference. */
+/* Returns a copy of `from` with the given key and timestamp, and with the request's time as
+ * ctime. The caller owns the reference. */
 QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char *key,
                             guint64 timestamp);
-/* A new reference. Its ctime tells the collector its age. */
+/* Returns a new tombstone, which the caller owns. Its ctime is the current time, from which
+ * garbage collection computes its age. */
 QfsRecord *qfs_tombstone(QfsTxn *txn, const char *key, guint64 timestamp);
-/* Last writer wins: writes `record` (taken over) if it is newer than `stored`, and answers with the
- * winner. FALSE: `stored` stays. */
+/* Writes `record` if it is newer than `stored` (last writer wins), and answers the request with
+ * the winner. Takes ownership of `record`. Returns FALSE if `stored` remains. */
 gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *record);
-/* Answers that a version of timestamp `by` is newer; `stored` may be NULL. Returns FALSE. */
+/* Answers that the request was superseded by a version with the timestamp `by`. `stored` may be
+ * NULL. Always returns FALSE. */
 gboolean qfs_superseded(QfsTxn *txn, const QfsRecord *stored, guint64 by);
-/* As qfs_txn_tell, unless request->key is a file without a name. */
+/* Adds an event for watchers, unless the request is for a file that has no name any more. */
 void qfs_tell(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *former_key);
 
-/* Is it a key of the store's own that no name leads to, as that of an open file that was
- * removed? */
+/* Returns TRUE for an internal key that no name refers to, such as the key of a file that was
+ * removed while open. */
 static inline gboolean qfs_key_is_nameless(const char *key) {
   return key[0] == '/' && !qfs_key_is_in(key, QFS_LINK_DIR);
 }
 
-/* Does `file` (may be NULL) meet QfsRequest.only_number? */
+/* Returns TRUE if the request accepts any file, or if `file` (may be NULL) has the number in
+ * request->only_number. */
 static inline gboolean qfs_is_meant(const QfsRequest *request, const QfsRecord *file) {
   return request->only_number == 0 ||
          (qfs_record_exists(file) && file->number == request->only_number);

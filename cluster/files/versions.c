@@ -1,4 +1,5 @@
-/* versions.c - timestamps, conditions, and which of two versions stays. */
+/* versions.c - chooses timestamps, checks compare-and-swap conditions, and decides which of two
+ * versions wins. */
 #include "cluster/files/rules.h"
 
 gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
@@ -51,7 +52,7 @@ gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *recor
   }
   qfs_record_unref(record);
   qfs_superseded(txn, stored, stored->timestamp);
-  txn->superseded = order < 0; /* else it is the same version once more */
+  txn->superseded = order < 0; /* Writing the same version again does not count as superseded. */
   txn->confirms = TRUE;
   return FALSE;
 }

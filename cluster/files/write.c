@@ -1,4 +1,5 @@
-/* write.c - WRITE and SETATTR: the next version of a file's bytes or attributes. */
+/* write.c - the rules for WRITE and SETATTR, which change the content or the attributes of a
+ * file. */
 #include "cluster/files/rules.h"
 #include "storage/record/xattrs.h"
 
@@ -17,7 +18,8 @@ static gboolean require_value(QfsTxn *txn, const QfsRecord *file) {
          qfs_txn_refuse(txn, qfs_is_directory(file) ? QFS_IS_DIRECTORY : QFS_INVALID);
 }
 
-/* Ends the request without a change, and shows the requester what is there. */
+/* Completes the request with `status` without changing anything, and returns the current file to
+ * the requester. */
 static gboolean leave_as_it_is(QfsTxn *txn, const QfsRecord *file, QfsStatus status) {
   qfs_txn_answer(txn, file, NULL);
   return qfs_txn_refuse(txn, status);
@@ -26,14 +28,16 @@ static gboolean leave_as_it_is(QfsTxn *txn, const QfsRecord *file, QfsStatus sta
 static void touch(QfsRecord *record, const QfsRequest *request, gboolean data_changed) {
   if (request->now_ns == 0)
     return;
-  /* A promised write comes late: the file may have been changed since its time. */
+  /* A write that was already reported as successful arrives late. The file may have changed in
+   * the meantime, so its ctime must not move backwards. */
   const gboolean is_late = (request->flags & QFS_WRITE_PROMISED) != 0;
   record->attr.ctime_ns = is_late ? MAX(record->attr.ctime_ns, request->now_ns) : request->now_ns;
   if (data_changed)
     record->attr.mtime_ns = request->now_ns;
 }
 
-/* Gives `record` the layout of `plan`, which is taken over. */
+/* Applies the size, inline data and chunks of `plan` to `record`. The transaction takes
+ * ownership of the plan. */
 static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsPlan *plan) {
   txn->plan = plan;
   record->attr.size = plan->size;
@@ -54,7 +58,7 @@ static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsCha
     qfs_tell(txn, event, record, name->file != name->entry ? name->key : NULL);
 }
 
-/* ---- WRITE ---- */
+/* ---- The rule for WRITE ---- */
 
 static gboolean keeps_size(const QfsRequest *request) {
   return request->data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) && !BROKEN(size_not_kept);
@@ -105,7 +109,9 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
-/* F4. A value of a time when another directory was on its path stays deleted. */
+/* Checks that a new file can be created at its path. The parent must exist, and an explicit
+ * timestamp must be above the floors (deletion timestamps) of all ancestors. An older value
+ * counts as already deleted. */
 static gboolean require_place(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   guint64 floor = 0;
@@ -117,7 +123,8 @@ static gboolean require_place(QfsTxn *txn) {
   return TRUE;
 }
 
-/* The writer's host may not have heard yet that another host gave the file privileges. */
+/* Clears the set-id bits and file capabilities. The rule does this itself, because the writer's
+ * host may not know yet that another host has set them. */
 static void drop_privileges(QfsRecord *record) {
   GBytes *rest;
   gsize len;
@@ -127,7 +134,8 @@ static void drop_privileges(QfsRecord *record) {
     qfs_set_bytes(&record->xattrs, rest);
 }
 
-/* The next version, still with the bytes of `base`. NULL: the rule is to return. */
+/* Returns the next version of the file, still with the content of `base`. Returns NULL if the
+ * rule must stop. */
 static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean is_new = !qfs_record_exists(base);
@@ -140,7 +148,8 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   if (is_new) {
     QfsRecord *record = qfs_new_file(request, QFS_KIND_VALUE, number, timestamp);
     if (request->data != NULL && g_bytes_get_size(request->data) > 0)
-      touch(record, request, TRUE); /* open(2) created it some time before */
+      /* The requested times date from the earlier open(2), so update them. */
+      touch(record, request, TRUE);
     return record;
   }
   QfsRecord *record = qfs_record_copy(base);
@@ -160,7 +169,8 @@ static void write_staged(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) 
   txn->ops->name_chunks(txn, record, base);
 }
 
-/* Zeros, or a hole at the end. */
+/* Zeroes a range of the value (QFS_WRITE_ZERO), or extends the value with a hole
+ * (QFS_WRITE_GROW). */
 static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint64 offset = txn->request->offset, length = txn->request->length;
   const guint flags = txn->request->flags;
@@ -209,7 +219,7 @@ void qfs_rule_write(QfsTxn *txn) {
   put_file(txn, &name, record, QFS_CHANGE_PUT);
 }
 
-/* ---- SETATTR ---- */
+/* ---- The rule for SETATTR ---- */
 
 static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
@@ -234,7 +244,8 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
-/* The new version differs in its spans alone, and by these it is the greater one. */
+/* Compacts patches by rewriting their chunks. The new version keeps its timestamp and differs
+ * only in its spans (the writes whose chunks it uses), which make it sort after the old version. */
 static void join_patches(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *base = name->file;
   const QfsRequest *request = txn->request;
@@ -262,7 +273,8 @@ void qfs_rule_setattr(QfsTxn *txn) {
   const gboolean is_note = qfs_is_note_of_reading(request);
   const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
   const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
-  /* Of equal timestamps the later atime wins; but times before 1970 sort above later ones. */
+  /* An atime update can keep the version's timestamp, because the later atime breaks the tie.
+   * The exception is a stored atime before 1970, which sorts above later times. */
   const gboolean keeps_timestamp =
       is_note && base->attr.atime_ns >= 0 && !BROKEN(note_is_a_version);
   guint64 timestamp = base->timestamp;

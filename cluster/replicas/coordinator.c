@@ -1,4 +1,5 @@
-/* coordinator.c - life of the coordinator, its events, and what it knows of each node. */
+/* coordinator.c - creates and frees the coordinator, dispatches its events, and tracks the state
+ * of each node. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -25,8 +26,8 @@ void qfs_wake_at(QfsCoordinator *c, gint64 at_us) {
 }
 
 guint64 qfs_next_seq(QfsCoordinator *c) {
-  /* Of the view, which a majority has: a greater epoch that somebody promised may be another
-   * coordinator's. */
+  /* Sequence numbers use the epoch of the current view, which a majority has stored. A higher
+   * epoch that some node promised may belong to another coordinator. */
   c->last_seq = QFS_SEQ(c->view.epoch, ++c->counter);
   return c->last_seq;
 }
@@ -77,13 +78,13 @@ void qfs_coordinator_free(QfsCoordinator *c) {
       op->request = NULL;
       request->status = QFS_UNKNOWN;
       if (op->own_done != NULL)
-        qfs_request_free(request); /* the coordinator's own */
+        qfs_request_free(request); /* The coordinator created this request itself. */
       else
         c->env->complete(c->env, request);
     }
   }
-  /* What is still linked together (ops, writes, callbacks) dies with the process: it is owed to
-   * nodes that will not answer any more. Only the containers are freed here. */
+  /* Only the containers are freed here. The operations, writes and callbacks that still wait for
+   * nodes will never be answered, and their memory is released when the process exits. */
   g_hash_table_unref(c->rpc.by_cookie);
   g_hash_table_unref(c->keys);
   qfs_record_cache_clear(c);
@@ -119,7 +120,9 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_resize_consider(c);
     qfs_rebalance_consider(c);
     qfs_strays_consider(c);
-    if (c->joiner_lost && c->view_stable) { /* else the next view looks at all writes */
+    /* Re-examine the writes that waited for a lost node. During a view change, the next view
+     * does that. */
+    if (c->joiner_lost && c->view_stable) {
       c->joiner_lost = FALSE;
       qfs_writes_dispatch(c);
     }
@@ -143,7 +146,7 @@ void qfs_after_event(QfsCoordinator *c) {
     qfs_wake_at(c, c->env->now_us(c->env));
 }
 
-/* ---- events ---- */
+/* ---- Events ---- */
 
 void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
   guint64 *counter = qfs_change_counter(c, request);
@@ -190,7 +193,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     break;
   case QFS_REQUEST_KEEP:
   case QFS_REQUEST_LOCK:
-    g_assert_not_reached(); /* for shared stores only */
+    g_assert_not_reached(); /* Only the etcd engine receives these requests. */
   }
   qfs_after_event(c);
 }
@@ -251,9 +254,10 @@ void qfs_coordinator_shutdown(QfsCoordinator *c) {
   qfs_after_event(c);
 }
 
-/* ---- peers ---- */
+/* ---- Peers ---- */
 
-/* Of a node that is no longer part of the view only what is not settled counts. */
+/* Returns TRUE if the node is no longer part of the view and cannot have any write that is not
+ * yet durable, so that nothing in its replica is needed. */
 static gboolean is_stranger(const QfsCoordinator *c, guint node) {
   QfsNodeSet sets = qfs_view_all(c) | c->view.in_sync;
   for (guint i = 0; i < c->view.n_unsettled; i++)
@@ -269,10 +273,12 @@ static void want_quarantine(QfsPeer *peer, const char *reason) {
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   g_free(peer->quarantine);
   peer->quarantine = g_strdup(reply->quarantine);
-  peer->stats.is_quarantine_gone = FALSE; /* its last report was earlier */
+  /* The node's last statistics are older than this reply. */
+  peer->stats.is_quarantine_gone = FALSE;
   if (!reply->more)
     return;
-  g_clear_pointer(&peer->quarantine_wanted, g_free); /* it is empty now */
+  /* The node has just quarantined its replica, and the new replica is empty. */
+  g_clear_pointer(&peer->quarantine_wanted, g_free);
   if (peer->quarantine_process != peer->process)
     c->stat.quarantined++;
   peer->quarantine_process = peer->process;
@@ -291,7 +297,7 @@ void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer) {
                               : qfs_view_objection(&c->view, &peer->meta, c->settled, &is_damage);
   if (!peer->damaged && !peer->evicted && qfs_view_is_filled(&c->view, &peer->meta) &&
       peer->meta.generation >= c->view.generation[peer->index - 1]) {
-    peer->rebuild = peer->filled = TRUE; /* goes on where it was */
+    peer->rebuild = peer->filled = TRUE; /* The node resumes its interrupted rebuild. */
     return;
   }
   peer->filled = FALSE;
@@ -317,7 +323,8 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   const gboolean others_count = c->serving && c->recovery == NULL && !c->blocked;
   if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
       qfs_peer_is_left_behind(c, peer, took_us)) {
-    peer->is_slow = TRUE; /* it would not get far: it is asked again after a while */
+    /* The node is too slow to catch up now. It is contacted again after a pause. */
+    peer->is_slow = TRUE;
     peer->suspicions++;
     peer->rpc_us = took_us;
     qfs_peer_lost(c, peer, PEER_SUSPECT);
@@ -325,7 +332,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   }
   peer->meta = *reply->meta;
   qfs_peer_note_quarantine(c, peer, reply);
-  if (!peer->meta.has_view) /* it is new: there is nothing to quarantined */
+  if (!peer->meta.has_view) /* A replica without a view is new, so it has nothing to quarantine. */
     g_clear_pointer(&peer->quarantine_wanted, g_free);
   peer->stats = reply->stats;
   if (peer->meta.has_view && c->config.store[0] != '\0' &&
@@ -362,7 +369,7 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   peer->catchup_at_us = 0;
   peer->greeted_us = 0;
   peer->is_slow = FALSE;
-  qfs_rpc_drop_peer(c, peer); /* what was sent while it was closed */
+  qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
   peer->incarnation = peer->process = ++c->next_incarnation;
   peer->opening_since_us = c->env->now_us(c->env);
   c->env->node_start(c->env, peer->index, peer->incarnation);
@@ -374,7 +381,8 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   qfs_catchup_stop(c, peer);
   c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
   peer->state = state;
-  c->proposal.sent &= ~QFS_NODE_BIT(peer->index); /* what was sent went to a life that ended */
+  /* The view proposal was sent to an incarnation of the node that has ended. */
+  c->proposal.sent &= ~QFS_NODE_BIT(peer->index);
   if (state == PEER_SUSPECT) {
     guint doublings = MIN(MAX(peer->suspicions, 1) - 1, SUSPECT_DOUBLINGS_MAX);
     peer->retry_at_us = c->env->now_us(c->env) + ((gint64)SUSPECT_RETRY_US << doublings);
@@ -409,8 +417,9 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   }
 }
 
-/* A node refuses it while it has space for everything else: replicated_write.c waits, repairs are
- * tried again. */
+/* Returns TRUE for message types that add data. A node that is short of disk space refuses these
+ * while it still accepts all others. Refused writes wait (replicated_write.c), and refused
+ * repairs are retried. */
 static gboolean brings_data(QfsMessageType type) {
   return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT ||
          type == QFS_MESSAGE_REPAIR;
@@ -420,7 +429,8 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
   switch (reply->status) {
   case QFS_OK:
     return TRUE;
-  /* it promised a newer epoch: propose one above that, unless ours is above it by now */
+  /* The node has promised a newer epoch. Propose a still higher one, unless the coordinator's
+   * epoch has passed it in the meantime. */
   case QFS_STALE:
     if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.view.epoch)) {
       c->epoch_seen = MAX(c->epoch_seen, reply->epoch);
@@ -428,7 +438,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
       c->view_dirty = TRUE;
     }
     return FALSE;
-  case QFS_BUSY: /* a record came before its patch */
+  case QFS_BUSY: /* A record reached the node before the patch that it refers to. */
     return FALSE;
   case QFS_NO_SPACE:
     if (!brings_data(reply->type)) {
@@ -456,7 +466,8 @@ void qfs_peers_leave_full(QfsCoordinator *c) {
   const QfsNodeSet full = c->full & qfs_peers_alive(c);
   c->full = 0;
   c->stays_full = qfs_peers_suffice(c, ~full) ? 0 : full;
-  /* a disk that they share: who is given up could not be read either */
+  /* Keep the full nodes if the others cannot do without them, as when all share one disk.
+   * Failing them would make their data unreadable too. */
   if (full == 0 || c->stays_full != 0)
     return;
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
@@ -464,7 +475,7 @@ void qfs_peers_leave_full(QfsCoordinator *c) {
                   "disk full: it can't even write down what it has", FALSE);
 }
 
-/* ---- questions ---- */
+/* ---- Queries ---- */
 
 gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) {
   return c->serving;

@@ -1,28 +1,31 @@
-/* coordinator.h - the one sequencer of a store: quorums, epochs, recovery, catch-up. A state
- * machine.
+/* coordinator.h - the state machine that orders all changes of a store and replicates them.
  *
- * Owns: who is in sync (view.c), which operations are in flight (replicated_write.c), what each
- * request still needs (op.c and the op_*.c files), the clock (hybrid_clock.c), settling (cluster/replicas/replication/sync.c),
- * start and rejoin (recovery.c, catchup.c). Leaves to others: threads and queues (env), durable
- * state (node.c, storage/).
+ * The coordinator owns the set of in-sync nodes (membership/), the writes in flight and the sync
+ * rounds (replication/), the state of each request (requests/), the clock that issues
+ * timestamps, and recovery and catch-up (recovery/). Threads and queues belong to the
+ * environment (env.h). All durable state belongs to the nodes (node.h, storage/).
  *
- * Invariants (numbers are cited by assertions)
- *  C1. An operation is acknowledged only when a write quorum of the key's holders has it, by the
- *      in-sync set of a view that a majority of the nodes has on stable storage.
- *  C2. A version is sent only when it wins over every version of its key acknowledged or in flight.
- *      So per key the order of sequence numbers is the order of versions.
- *  C3. A get returns an acknowledged version that was the newest at some moment between its start
- *      and its end: read from an in-sync holder with nothing in flight for the key before and after
- *      the read, or from memory.
- *  C4. What was sent to a node is driven to completion on a write quorum, even after its requester
- *      was told QFS_UNKNOWN; nothing else on that key is answered before.
- *  C5. The settled mark passes an operation only when all in-sync holders have it on stable
- *      storage.
- *  C6. While something acknowledged is not settled a majority of the nodes knows that there is
- *      something (cluster/replicas/replication/idle.c): only where nobody does may a start take it for certain that nodes which
- *      are missing have nothing newer.
+ * Invariants (assertions cite these labels):
+ * - C1. An operation is acknowledged only when a write quorum of the key's replicas has it. The
+ *   replicas are chosen from the in-sync set of a view that a majority of the nodes has on
+ *   stable storage.
+ * - C2. A version is sent only if it wins over every acknowledged or in-flight version of its
+ *   key. For each key, the order of sequence numbers is therefore the order of versions.
+ * - C3. A get returns an acknowledged version that was the newest at some time between the start
+ *   and the end of the get. The version comes from memory, or from an in-sync replica while no
+ *   write of the key was in flight before or after the read.
+ * - C4. A write that was sent to any node is driven to completion on a write quorum, even after
+ *   its request ended with QFS_UNKNOWN. No other request on that key is answered until then.
+ * - C5. The durable mark passes an operation only when all of its in-sync replicas have it on
+ *   stable storage.
+ * - C6. While an acknowledged write is not yet durable, a majority of the nodes knows that the
+ *   store is not idle (replication/idle.c). A start may assume that missing nodes have nothing
+ *   newer only if the nodes show that the store was idle.
  *
- * Threading: one event at a time (env.h E2); no function blocks.
+ * Threading: the environment delivers one event at a time. No function blocks.
+ *
+ * Errors: the outcome of a request is its QfsStatus. qfs_coordinator_failure reports a start
+ * that has failed permanently.
  */
 #pragma once
 
@@ -34,101 +37,140 @@ G_BEGIN_DECLS
 typedef struct QfsCoordinator QfsCoordinator;
 
 typedef struct {
-  guint nodes; /* that may know of the store: all are opened at the start */
-  /* of a new store; an old one tells them itself, as soon as enough nodes are there */
+  /* Number of nodes that may know the store. The coordinator opens all of them when it starts. */
+  guint nodes;
+  /* Number of replicas per key (K) of a new store. An existing store takes K from its nodes as
+   * soon as enough of them have answered. */
   guint replicas;
-  guint coordinator_id; /* low bits of every timestamp, 0..255 */
+  guint coordinator_id; /* Identifier (0 to 255) that forms the low bits of every timestamp. */
   gboolean sync;
   guint timeout_ms;
-  guint64 size_max;        /* bytes that the values may take, of one copy each: quota.h; 0: any */
-  guint tombstone_grace_s; /* least age of a tombstone that is collected by schedule */
-  guint tombstone_gc_period_s; /* of that schedule */
-  /* memory for versions that further writes will build on; 0: none are kept */
+  /* Quota for the total size of all values in bytes, counting one copy of each (quota.h). 0
+   * means no limit. */
+  guint64 size_max;
+  /* Minimum age in seconds of a tombstone that a scheduled garbage collection removes. */
+  guint tombstone_grace_s;
+  guint tombstone_gc_period_s; /* Seconds between scheduled garbage collections of tombstones. */
+  /* Size in bytes of the cache of versions that later writes are likely to build on. 0 disables
+   * the cache. */
   gsize record_cache_bytes;
-  gboolean has_past; /* FALSE only in the simulator: moments are neither looked for nor made */
-  guint history_s, moment_step_ms; /* as in QfsEngineConfig */
-  guint scrub_period_s; /* everything is read and compared so often; 0: only by command */
-  gint64 scrubbed_ms;   /* wall clock: when the last scrub ended; 0: none did */
-  gboolean create;      /* the replicas are new: nothing to recover */
-  char store[37];       /* UUID of a new store */
-  QfsEngineWatch watch; /* may be NULL */
+  /* TRUE if the coordinator loads and takes snapshots. Only the simulator sets this to FALSE. */
+  gboolean has_past;
+  /* Retention of automatic snapshots in seconds (0 disables them), and the interval between them
+   * in milliseconds. */
+  guint history_s, moment_step_ms;
+  /* Seconds between scheduled scrubs. With 0, a scrub runs only on command. */
+  guint scrub_period_s;
+  /* Wall-clock time at which the last scrub ended, or 0 if no scrub has ended. */
+  gint64 scrubbed_ms;
+  gboolean create; /* TRUE if the store is being created, so that there is nothing to recover. */
+  char store[37];  /* UUID of the store if it is being created. */
+  /* Optional callback for a key that changed without a request, as in recovery, so that caches
+   * can drop it. */
+  QfsEngineWatch watch;
   gpointer watch_data;
-  /* a change is acknowledged, before its request is answered; or NULL. As an effect of E1 */
+  /* Optional callback for each acknowledged change, called before the change's request is
+   * answered. It must not call back into the coordinator. */
   QfsChangeFunc changed;
   gpointer changed_data;
-  /* what qfs_coordinator_resize asked for is done; or NULL. As an effect of E1 */
+  /* Optional callback, called when the resize that qfs_coordinator_resize requested is complete.
+   * It must not call back into the coordinator. */
   void (*resized)(gpointer data);
   gpointer resized_data;
-  void (*scrubbed)(gpointer data); /* a scrub has ended; or NULL. As an effect of E1 */
+  /* Optional callback, called when a scrub has ended. It must not call back into the
+   * coordinator. */
+  void (*scrubbed)(gpointer data);
   gpointer scrubbed_data;
-  /* These nodes were given up, and data may have been lost for good; or NULL. As an effect of E1,
-   * before the request is answered */
+  /* Optional callback, called when the eviction of `nodes` may have lost data permanently. It is
+   * called before the eviction request is answered and must not call back into the coordinator. */
   void (*lost)(QfsNodeSet nodes, gpointer data);
   gpointer lost_data;
 } QfsCoordinatorConfig;
 
+/* Creates a coordinator that does nothing until qfs_coordinator_start. `config` is copied, and
+ * `env` must outlive the coordinator. */
 QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *config);
-/* pending requests are completed QFS_UNKNOWN first */
+/* Completes all pending requests with QFS_UNKNOWN and frees the coordinator. Accepts NULL. */
 void qfs_coordinator_free(QfsCoordinator *coordinator);
 
-/* Events. */
-void qfs_coordinator_start(QfsCoordinator *coordinator); /* starts all nodes, then recovers */
+/* ---- Events that the environment delivers ---- */
+/* Starts all nodes and then recovers the store. */
+void qfs_coordinator_start(QfsCoordinator *coordinator);
+/* Starts to serve `request`. The coordinator returns the request through env->complete. */
 void qfs_coordinator_submit(QfsCoordinator *coordinator, QfsRequest *request);
-void qfs_coordinator_receive(QfsCoordinator *coordinator, QfsMessage *reply); /* takes it over */
-void qfs_coordinator_read_done(QfsCoordinator *coordinator, QfsRead *read);   /* takes it over */
+/* Handles a reply from a node. Takes ownership of `reply`. */
+void qfs_coordinator_receive(QfsCoordinator *coordinator, QfsMessage *reply);
+/* Handles the result of a direct read of a node's replica. Takes ownership of `read`. */
+void qfs_coordinator_read_done(QfsCoordinator *coordinator, QfsRead *read);
+/* Runs the timeouts and scheduled work that are due. Called at the time requested by
+ * env->wake_at. */
 void qfs_coordinator_tick(QfsCoordinator *coordinator);
-/* The store is to have these N and K. Only while it serves; data moves in the background, and
- * the environment is asked for further nodes. */
+/* Asks for the store to have `nodes` nodes and `replicas` replicas per key. May be called only
+ * while the store is serving. Data moves in the background, and the coordinator asks the
+ * environment to start any additional nodes. */
 void qfs_coordinator_resize(QfsCoordinator *coordinator, guint nodes, guint replicas);
-/* The node is closed: stopped by command (reason NULL), or its replica failed or could not be
- * opened. */
+/* Reports that a node has closed. `reason` is NULL if the node was stopped on command. Otherwise
+ * it says why the node's replica failed or could not be opened. */
 void qfs_coordinator_node_gone(QfsCoordinator *coordinator, guint node, guint64 incarnation,
                                const char *reason);
-/* Brings everything to the settled state and marks the store clean; qfs_coordinator_is_quiet tells
- * when. */
+/* Starts to make all writes durable and to mark the store as cleanly closed. The shutdown is
+ * complete when qfs_coordinator_is_quiet returns TRUE. */
 void qfs_coordinator_shutdown(QfsCoordinator *coordinator);
 
-/* Nodes that may have what nobody else has: the store does not go on, or keys are blocked, until
- * they return with their files or are evicted. 0: none. */
+/* Returns the missing nodes that may have data that no other node has, or 0. The store, or some
+ * of its keys, stays unavailable until these nodes return with their files or are evicted. */
 QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *coordinator);
 
+/* Keeps the chunks of `object` until the matching qfs_coordinator_unpin, even if its record is
+ * replaced or removed. Pins are counted. */
 void qfs_coordinator_pin(QfsCoordinator *coordinator, QfsObjectId object);
+/* Releases one pin on the chunks of `object`. */
 void qfs_coordinator_unpin(QfsCoordinator *coordinator, QfsObjectId object);
+/* Drops the staged chunks of `object`, which no record will refer to. */
 void qfs_coordinator_discard(QfsCoordinator *coordinator, QfsObjectId object);
 
-/* Questions. */
-gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator); /* start is over */
-/* FALSE: it serves, but requests are refused until nodes have caught up, and these are at it. */
+/* ---- Queries ---- */
+/* Returns TRUE once the store has finished starting. */
+gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator);
+/* Returns FALSE while the store must refuse requests for lack of in-sync nodes and some node is
+ * catching up, so that waiting would help. */
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
-/* Start can't go on without more nodes (no majority, or no in-sync holder among those that
- * opened). */
+/* Returns TRUE if the start cannot continue without more nodes, because the nodes that opened
+ * are not a majority or include no in-sync replica. */
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);
-/* nothing in flight or unsettled, all owed work done */
+/* Returns TRUE if no write is in flight, all writes are durable and no background work is
+ * pending. */
 gboolean qfs_coordinator_is_quiet(const QfsCoordinator *coordinator);
+/* Overwrites `out` with the status of the store and its nodes. The caller owns the strings in
+ * it. */
 void qfs_coordinator_status(const QfsCoordinator *coordinator, QfsEngineStatus *out);
-/* Changes whenever another answer than the last acknowledged version may have become right: a node
- * came, went or was no longer trusted, another view, keys that are not available. 0: not settled,
- * so that nothing may be taken from memory. */
+/* Returns a token for validating cached records. The token changes whenever the last
+ * acknowledged version of a key may have stopped being the right answer, for example when a node
+ * joins or leaves or the view changes. Returns 0 during recovery, during a view change and while
+ * keys are unavailable, when no cached record may be used. */
 guint64 qfs_coordinator_validity(const QfsCoordinator *coordinator);
-/* An event, too: a file's number that was never given before; 0: none can be had now. */
+/* Returns a file number that was never issued before, or 0 if none is available now. Unlike the
+ * other queries, this call is an event and may send messages. */
 guint64 qfs_coordinator_number(QfsCoordinator *coordinator);
-/* Single answers of it, without its cost: of one node (DOWN where the store has no such node), the
- * nodes in sync, N in force, whether start is not finished, and scrubs that came to their end. */
+/* The next five functions each return one item of qfs_coordinator_status, at less cost: the
+ * state of one node (DOWN if the store has no such node), the in-sync nodes, the current number
+ * of nodes, whether recovery is still under way, and the number of completed scrubs. */
 QfsNodeState qfs_coordinator_node_state(const QfsCoordinator *coordinator, guint node);
 QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *coordinator);
 guint qfs_coordinator_nodes(const QfsCoordinator *coordinator);
 gboolean qfs_coordinator_is_recovering(const QfsCoordinator *coordinator);
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *coordinator);
-/* The nodes that must hold `key` now. For tests and xattrs. */
+/* Returns the nodes that must store `key` under the current view. Used by tests and xattrs. */
 QfsNodeSet qfs_coordinator_holders(const QfsCoordinator *coordinator, const char *key);
+/* Returns the nodes that must store the chunks of `object` under the current view. */
 QfsNodeSet qfs_coordinator_chunk_holders(const QfsCoordinator *coordinator, QfsObjectId object);
-/* The K nodes that own it when all are up. */
+/* Returns the K nodes that store `key` when all nodes are in sync. */
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *coordinator, const char *key);
-/* Was not closed cleanly, and too many of those who may have the newest version of `key` are
- * missing: it is not available. */
+/* Returns TRUE if `key` is unavailable because the store was not closed cleanly and too many of
+ * the nodes that may have the key's newest version are missing. */
 gboolean qfs_coordinator_is_blocked(const QfsCoordinator *coordinator, const char *key);
-/* Start failed for good (another N or K than stored, a foreign store): a line for people, else
- * NULL. */
+/* Returns a one-line message if the start has failed permanently, for example because the nodes
+ * belong to another store. Otherwise returns NULL. The coordinator owns the string. */
 const char *qfs_coordinator_failure(const QfsCoordinator *coordinator);
 
 G_END_DECLS

@@ -1,6 +1,8 @@
-/* coordinator_private.h - the state of the coordinator, room by room; for cluster/replicas only.
+/* coordinator_private.h - the coordinator's state, grouped by the module that owns it.
  *
- * Everything here runs under the environment's one-event-at-a-time rule; nothing blocks.
+ * Only code in cluster/replicas may include this header. coordinator.h states the invariants.
+ * The environment delivers one event at a time, so no field needs a lock. Nothing here blocks or
+ * fails.
  */
 #pragma once
 
@@ -26,9 +28,12 @@
 
 G_BEGIN_DECLS
 
+/* Formats one line and passes it to the environment's log. */
 void qfs_log(QfsCoordinator *c, GLogLevelFlags level, const char *format, ...) G_GNUC_PRINTF(3, 4);
+/* Asks the environment for a tick at `at_us` (monotonic), unless an earlier tick is already due. */
 void qfs_wake_at(QfsCoordinator *c, gint64 at_us);
-/* Bookkeeping that may be due after any event. */
+/* Runs the follow-up work that any event can make due, such as view changes and garbage
+ * collection. */
 void qfs_after_event(QfsCoordinator *c);
 
 struct QfsCoordinator {
@@ -36,91 +41,120 @@ struct QfsCoordinator {
   QfsCoordinatorConfig config;
   char *failure;
   gboolean serving, closing;
-  gint64 wake_us; /* the environment ticks then; 0: it was not asked to */
+  /* Time of the next tick requested from the environment, or 0 if none is requested. */
+  gint64 wake_us;
   QfsEngineCounters stat;
 
   /* ---- membership/ ---- */
 
-  guint n_peers;                   /* node processes; the view says how many belong to the store */
-  QfsPeer peer[QFS_NODES_MAX + 1]; /* from 1 */
+  /* Number of node slots in use. The view says how many nodes belong to the store. */
+  guint n_peers;
+  QfsPeer peer[QFS_NODES_MAX + 1]; /* State of each node, indexed by node number from 1. */
   guint64 next_incarnation;
-  gboolean joiner_lost;   /* writes that waited only for a lost node may be complete */
-  QfsNodeSet full;        /* had no space for a mark or a removal since the last settling */
-  QfsNodeSet stays_full;  /* of these, the nodes that the others could not do without */
-  QfsNodeSet losses_told; /* evicted nodes that config.lost was told of */
+  /* TRUE if a node that was receiving copies was lost, so that writes that waited only for that
+   * node may now be complete. */
+  gboolean joiner_lost;
+  /* Nodes that had no disk space even for metadata or a removal since the last sync round. */
+  QfsNodeSet full;
+  /* Nodes with full disks that are kept because the other nodes cannot do without them. */
+  QfsNodeSet stays_full;
+  /* Evicted nodes that have already been reported to the config.lost callback. */
+  QfsNodeSet losses_told;
 
-  QfsView view; /* durable at a majority */
+  QfsView view; /* The current view, which a majority of the nodes has on stable storage. */
   gboolean view_known;
-  gboolean view_proven;   /* this coordinator saw that majority; else a start chose the view */
-  gboolean view_stable;   /* no proposal is under way */
-  gboolean view_stale;    /* nodes may have promised a newer epoch */
-  gboolean view_dirty;    /* peers changed: qfs_after_event looks again */
-  gboolean quorum;        /* a majority answers, and the in-sync set may be changed at will */
-  gint64 view_changed_us; /* when the in-sync set changed last */
-  guint64 base_epoch;     /* of the view that brought the base set and the layout */
-  guint64 set_after;      /* later operations were sent under the present holders */
-  guint64 chosen_epoch;   /* of the view that the start found */
-  guint64 first_epoch;    /* of this coordinator's life */
-  guint64 epoch_seen;     /* the greatest that was ever seen or proposed */
+  /* TRUE if this coordinator saw a majority store the view. FALSE if the view was only chosen
+   * from those found at startup. */
+  gboolean view_proven;
+  gboolean view_stable; /* TRUE if no view proposal is in progress. */
+  /* TRUE if some nodes may have promised an epoch newer than the current view's. */
+  gboolean view_stale;
+  /* TRUE if the state of a node has changed, so that qfs_after_event must re-evaluate the view. */
+  gboolean view_dirty;
+  /* TRUE if a majority of the nodes responds and enough nodes are in sync to form a valid view. */
+  gboolean quorum;
+  gint64 view_changed_us; /* Time at which the in-sync set last changed. */
+  /* Epoch of the view that introduced the current base set, node count and replica count. */
+  guint64 base_epoch;
+  /* Operations above this sequence number were sent under the current in-sync set. */
+  guint64 set_after;
+  guint64 chosen_epoch; /* Epoch of the view that recovery found at startup. */
+  guint64 first_epoch;  /* First epoch that this coordinator proposed. */
+  guint64 epoch_seen;   /* Highest epoch that this coordinator has seen or proposed. */
 
   struct {
     QfsView view;
     guint64 id, ceiling, numbers;
     QfsNodeSet sent, promised, acked;
-    QfsNodeSet believed; /* their replicas take its epoch as their generation */
+    /* Nodes whose replicas are usable and therefore take the proposed epoch as their generation
+     * number. */
+    QfsNodeSet believed;
   } proposal;
 
-  /* The in-sync sets since the last one that was equal to the base set. */
+  /* History of the in-sync sets since the in-sync set was last equal to the base set. */
   struct {
-    gboolean is_known;   /* all of them are here */
-    guint64 found_after; /* what a start gave the first one has greater numbers */
+    gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
+    /* Rows that recovery copied to the first in-sync set of this history have sequence numbers
+     * above this one. */
+    guint64 found_after;
     guint n_sets;
     struct {
       QfsViewSet set;
-      guint64 after; /* later operations were sent under this set or a later one */
+      /* Operations above this sequence number were sent under this in-sync set or a later one. */
+      guint64 after;
     } sets[QFS_VIEW_SETS_MAX];
   } phase;
 
   struct {
-    GHashTable *by_cookie; /* QfsRpc */
+    GHashTable *by_cookie; /* Maps a cookie to its unanswered request (QfsRpc). */
     guint64 next_cookie;
     gint64 ping_at_us, repeat_at_us;
   } rpc;
 
   struct {
     gint64 beat_at_us;
-    gint64 looked_us;        /* when deadlines were last looked after */
-    GQueue held_up;          /* qfs_wait_while_held_up */
-    gint64 held_up_until_us; /* these look again then */
+    /* Time at which the coordinator last considered extending request deadlines. */
+    gint64 looked_us;
+    /* Callbacks that qfs_wait_while_held_up has queued until writes are possible again. */
+    GQueue held_up;
+    gint64 held_up_until_us; /* Time at which the queued callbacks are resumed at the latest. */
   } liveness;
 
   /* ---- replication/ ---- */
 
   guint64 counter;
-  guint64 last_seq; /* qfs_next_seq */
-  guint64 settled;  /* operations up to this one are durable on all holders */
+  guint64 last_seq; /* Last sequence number that qfs_next_seq issued. */
+  /* The durable mark. Operations up to this sequence number are durable on all their replicas. */
+  guint64 settled;
   QfsClock clock;
-  guint64 next_number, number_ceiling; /* of files: the last one given; the greatest allowed */
+  /* The last file number that was issued, and the highest that may be issued. */
+  guint64 next_number, number_ceiling;
   gboolean raising_ceiling;
 
-  GQueue ops;       /* QfsOp by deadline */
-  GQueue stalled;   /* QfsOp that are parked */
-  GHashTable *keys; /* key -> QfsKey */
+  GQueue ops;       /* Operations in progress (QfsOp), ordered by deadline. */
+  GQueue stalled;   /* Operations (QfsOp) that cannot proceed now and wait to be resumed. */
+  GHashTable *keys; /* Maps a key to its in-memory state (QfsKey). */
   guint64 key_counters[QFS_KEY_COUNTERS];
   QfsQuota quota;
   QfsPast past;
 
   struct {
-    GQueue under_way;       /* QfsReplicatedWrite by seq */
-    GQueue retained;        /* complete but not settled: sent again if their holders change */
-    gsize bytes;            /* the payload of both */
-    GPtrArray *intents;     /* those under way that are intents, or past versions */
-    GHashTable *intents_of; /* key -> GPtrArray of those of it that are not settled */
-    gint64 full_retry_us;   /* full nodes are asked again then; 0: none is full */
+    GQueue under_way; /* Writes in flight (QfsReplicatedWrite), ordered by sequence number. */
+    /* Writes that are complete but not yet durable. They are sent again if their replicas
+     * change. */
+    GQueue retained;
+    gsize bytes;        /* Total payload in bytes of the in-flight and the retained writes. */
+    GPtrArray *intents; /* The in-flight writes that store an intent or a historical version. */
+    /* Maps a key to a GPtrArray of the intent writes on that key that are not yet durable. */
+    GHashTable *intents_of;
+    /* Time at which writes are retried on nodes with full disks, or 0 if no node is full. */
+    gint64 full_retry_us;
     gboolean has_obsolete;
-    gboolean has_deferred; /* copies wait for their prerequisites */
+    /* TRUE if some copies of records are held back until the writes that they depend on are
+     * stored. */
+    gboolean has_deferred;
   } writes;
-  guint intents_leaving; /* unanswered requests to remove an intent */
+  guint intents_leaving; /* Number of unanswered requests to remove an intent. */
 
   struct {
     GHashTable *by_key;
@@ -131,79 +165,100 @@ struct QfsCoordinator {
   QfsNewDirectories new_directories;
 
   struct {
-    GHashTable *objects;   /* QfsObjectId -> QfsObject */
-    GHashTable *given_up;  /* QfsObjectId -> the number of a write that was given up */
-    GHashTable *staged;    /* set of QfsObjectId */
-    GQueue garbage;        /* by seq */
-    gint64 discarded_us;   /* when nodes were last told to discard chunks; 0: never */
-    guint64 discarded_seq; /* c->last_seq when rows were last discarded, by whomever */
-    guint64 extend_above;  /* spans that end up to here are not extended */
+    GHashTable *objects; /* Maps a QfsObjectId to its in-memory state (QfsObject). */
+    /* Maps a QfsObjectId to the number of an abandoned write to that object. */
+    GHashTable *given_up;
+    /* Set of the objects (QfsObjectId) whose chunks are staged, with no record yet. */
+    GHashTable *staged;
+    GQueue garbage;      /* Chunks that wait to be discarded, ordered by sequence number. */
+    gint64 discarded_us; /* Time at which nodes were last asked to discard chunks, or 0 if never. */
+    guint64 discarded_seq; /* Value of c->last_seq when any module last discarded chunk rows. */
+    /* A span of write numbers is extended by a new write only if it ends above this number. */
+    guint64 extend_above;
     guint64 next_object;
-    guint open_writes; /* have sent chunks, and their record is not at all holders */
+    /* Number of writes that have sent chunks and whose record is not yet on all replicas. */
+    guint open_writes;
   } chunks;
 
   struct {
-    GQueue asks; /* QfsAsk by id */
+    GQueue asks; /* Reads that wait for nodes (QfsAsk), ordered by id. */
     guint64 next_ask;
-    guint64 ticked; /* stat.node_reads at the last tick */
+    guint64 ticked; /* Value of stat.node_reads at the last tick. */
   } reads;
 
   struct {
-    gint64 at_us;                /* the next round; 0: nothing is to be settled */
-    guint64 id, done;            /* of the round that began last, and that ended well last */
-    guint64 told;                /* c->settled as every in-sync node has been told it */
-    guint64 at_proposal;         /* c->settled when the view was proposed */
-    guint64 n_issued, n_settled; /* writes */
-    /* The present round. */
+    gint64 at_us; /* Time of the next sync round, or 0 if none is scheduled. */
+    /* Identifiers of the last sync round that started and of the last one that succeeded. */
+    guint64 id, done;
+    guint64 told;        /* Highest durable mark that every in-sync node has received. */
+    guint64 at_proposal; /* The durable mark at the time when the current view was proposed. */
+    guint64 n_issued, n_settled; /* Number of writes issued, and number of them that are durable. */
+    /* State of the sync round in progress. */
     gboolean is_running;
     guint64 mark, told_next, rested, n_issued_at_start;
     QfsNodeSet waiting;
   } settle;
 
   struct {
-    gboolean awake;          /* something has begun after `rested` */
-    guint64 woken, rested;   /* the greatest that are known: replica.h */
-    guint64 rested_told;     /* as every in-sync node has been told it */
-    QfsNodeSet woken_at;     /* these nodes have `woken` */
-    QfsNodeSet woken_synced; /* these have it on stable storage */
-    gboolean wakes_durably;  /* nodes are asked for the latter */
+    gboolean awake; /* TRUE if an operation has started since the last idle marker. */
+    /* Highest known sequence numbers at which the store left and entered the idle state
+     * (replica.h). */
+    guint64 woken, rested;
+    guint64 rested_told; /* Highest idle marker that every in-sync node has received. */
+    QfsNodeSet woken_at; /* Nodes that know that the store has left the idle state. */
+    /* Nodes that have recorded on stable storage that the store has left the idle state. */
+    QfsNodeSet woken_synced;
+    /* TRUE if nodes are asked to record the end of the idle state on stable storage. */
+    gboolean wakes_durably;
   } rest;
 
   /* ---- requests/ ---- */
 
-  GQueue node_ops; /* QfsOp of QFS_REQUEST_NODE that wait */
+  /* Operator commands on nodes (QfsOp of QFS_REQUEST_NODE) that wait to complete. */
+  GQueue node_ops;
 
   struct {
-    GHashTable *places;              /* number -> key, as far as it is known */
-    GHashTable *creating, *removing; /* number -> how many claim that */
-    const QfsClaims *moving;         /* D2; NULL: none */
+    /* Maps a directory's number to its key, for the directories that are known. */
+    GHashTable *places;
+    /* For each directory number, how many transactions are creating an entry in that directory,
+     * and how many are removing the directory. */
+    GHashTable *creating, *removing;
+    /* Claims of the one transaction that is moving a directory, or NULL. */
+    const QfsClaims *moving;
   } directories;
 
   /* ---- gc/ ---- */
 
   struct {
     QfsTombstoneGc *run;
-    gint64 at_us;         /* the next run by schedule */
-    gboolean again;       /* a run is to begin in the new epoch that it asked for */
-    gboolean wants_epoch; /* that epoch is not there yet */
-    gboolean forced;      /* by command, whatever the age */
-    guint64 forced_seq;   /* the command waits until this operation is settled */
-    guint64 removed;      /* since the last run that came to its end */
+    gint64 at_us;   /* Time of the next scheduled collection of tombstones. */
+    gboolean again; /* TRUE if a collection is to start in the new epoch that it requested. */
+    /* TRUE while the new epoch that the collection requested has not begun. */
+    gboolean wants_epoch;
+    /* TRUE if an operator requested the collection, which then ignores the age of tombstones. */
+    gboolean forced;
+    /* A collection requested by an operator waits until this sequence number is durable. */
+    guint64 forced_seq;
+    guint64 removed; /* Number of tombstones removed since the last completed collection. */
     guint64 last_removed;
-    gint64 last_ms; /* wall clock; 0: no run has ended yet */
+    /* Wall-clock time at which the last collection ended, or 0 if none has ended. */
+    gint64 last_ms;
   } tombstone_gc;
 
   struct {
     QfsChunkGc *run;
     gboolean wanted;
-    gboolean forced; /* by command, which waits for its end */
-    guint64 seq;     /* the next run waits until this operation is settled */
-    gint64 at_us;    /* and begins no sooner */
-    guint64 runs;    /* that passed nothing over */
+    /* TRUE if an operator's command requested the collection and waits for it to end. */
+    gboolean forced;
+    guint64 seq;  /* The next collection of chunks waits until this sequence number is durable. */
+    gint64 at_us; /* Earliest time at which the next collection of chunks may start. */
+    guint64 runs; /* Number of collections of chunks that completed without skipping anything. */
     guint64 last_removed;
-    guint64 proven;   /* rows of writes below this number all belong to records */
-    gboolean proving; /* a run has ended */
-    guint64 proof;    /* becomes `proven` when all nodes know `proof_seq` as settled */
+    /* All chunk rows with write numbers below this one are known to belong to records. */
+    guint64 proven;
+    gboolean proving; /* TRUE if a collection has ended and `proof` waits to replace `proven`. */
+    /* The next value of `proven`. It takes effect when all nodes know that proof_seq is durable. */
+    guint64 proof;
     guint64 proof_seq;
   } chunk_gc;
 
@@ -211,43 +266,49 @@ struct QfsCoordinator {
 
   struct {
     QfsRebalance *run;
-    gint64 at_us; /* after a failure the next run begins no sooner */
+    gint64 at_us; /* Earliest time at which a rebalance may start again after a failure. */
   } rebalance;
 
   struct {
     QfsStrayRemoval *run;
-    guint64 done_epoch;     /* in which a run came to its end */
-    guint64 removing_epoch; /* in which rows were last removed */
-    gboolean are_expected;  /* the next view is to say that nodes may have strays */
+    guint64 done_epoch;     /* Epoch in which a removal of stray rows last completed. */
+    guint64 removing_epoch; /* Epoch in which stray rows were last removed. */
+    gboolean are_expected;  /* TRUE if the next view must record that nodes may have stray rows. */
   } strays;
 
   struct {
-    guint nodes, replicas; /* wanted; 0: as they are */
+    /* Requested numbers of nodes and replicas, or 0 if no resize was requested. */
+    guint nodes, replicas;
     gboolean told;
   } resize;
 
   /* ---- repair/ ---- */
 
   struct {
-    GQueue queue; /* QfsRepair in the order in which they were found */
+    GQueue queue; /* Pending repairs (QfsRepair), in the order in which the damage was found. */
     guint running;
-    GQueue lost;       /* QfsRepair without a good copy: looked at again, one by one */
-    gint64 lost_at_us; /* the next of these then */
-    GQueue waiters;    /* resumed when a repair has ended */
+    GQueue lost; /* Repairs (QfsRepair) that found no good copy. They are retried one at a time. */
+    gint64 lost_at_us; /* Time of the next retry of a repair that found no good copy. */
+    GQueue waiters;    /* Callbacks that are resumed whenever a repair ends. */
   } repair;
 
-  QfsScrub *scrub;            /* the run under way */
-  QfsScrubRange *scrub_range; /* the rows that it compares */
+  QfsScrub *scrub;            /* The scrub in progress, or NULL. */
+  QfsScrubRange *scrub_range; /* The range of rows that the scrub is comparing. */
   QfsScrubState scrub_state;
 
   /* ---- recovery/ ---- */
 
   QfsRecovery *recovery;
-  QfsNodeSet seen;        /* their operations past the settled mark have been taken in */
-  gboolean blocked;       /* some keys may have newer versions at nodes not seen */
-  gboolean recover_again; /* a command opened keys: what was kept meanwhile is to be judged */
-  QfsNodeSet waits_told;  /* the log says that these are waited for */
-  guint64 restored_records, restored_chunks; /* copied to nodes that were damaged */
+  QfsNodeSet seen; /* Nodes whose operations above the durable mark have been recovered. */
+  /* TRUE if some keys are unavailable because nodes that recovery has not read may have newer
+   * versions of them. */
+  gboolean blocked;
+  /* TRUE if an eviction has unblocked keys, so that recovery must run again to decide on the
+   * rows that were kept for them. */
+  gboolean recover_again;
+  QfsNodeSet waits_told; /* Missing nodes that the log has already named as being waited for. */
+  /* Numbers of records and chunks copied to nodes whose replicas were damaged. */
+  guint64 restored_records, restored_chunks;
 };
 
 G_END_DECLS

@@ -1,10 +1,10 @@
-/* coordinator_status.c - what the coordinator tells of its nodes and of itself. */
+/* coordinator_status.c - reports the status of the coordinator and its nodes. */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
 
 #include <string.h>
 
-/* ---- nodes ---- */
+/* ---- Status of the nodes ---- */
 
 static const char *silence(const QfsPeer *peer) {
   return peer->is_slow ? "waits for its disk" : "does not answer";
@@ -61,14 +61,14 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->is_irreplaceable = !qfs_space_without(c, peer, 0);
   gboolean mute = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
   out->reason = g_strdup(mute ? silence(peer) : peer->reason);
-  /* who looked into it deletes it */
+  /* The operator may have deleted the quarantined replica after examining it. */
   out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
   out->left_s = -1;
   if (peer->state == PEER_JOINING)
     qfs_catchup_status(c, peer, out);
 }
 
-/* ---- the store ---- */
+/* ---- Status of the store ---- */
 
 guint qfs_coordinator_nodes(const QfsCoordinator *c) {
   return c->view_known ? qfs_view_nodes(c) : c->config.nodes;
@@ -81,7 +81,7 @@ gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
 guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
   if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
     return 0;
-  /* odd: different epochs, different products */
+  /* The multiplier is odd, so different epochs give different products. */
   const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
   return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
 }
@@ -123,7 +123,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->size_lacks = qfs_quota_lacks(c);
   out->unsettled = c->settle.n_issued - MIN(c->settle.n_settled, c->settle.n_issued);
   if (out->unsettled == 0 && c->settle.n_issued > 0 && !qfs_is_at_rest(c) && qfs_may_rest(c))
-    out->unsettled = 1; /* the last one, until the nodes know that it is */
+    /* Count the last write as not yet durable until the nodes have stored the idle marker. */
+    out->unsettled = 1;
   out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
                               c->tombstone_gc.again || c->chunk_gc.forced;
   out->chunk_gc_last_removed = c->chunk_gc.last_removed;

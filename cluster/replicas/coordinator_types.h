@@ -1,4 +1,8 @@
-/* coordinator_types.h - names of the coordinator's parts, which refer to each other. */
+/* coordinator_types.h - forward declarations of the coordinator's types.
+ *
+ * The headers of the coordinator's modules refer to each other's types through these
+ * declarations.
+ */
 #pragma once
 
 #include "cluster/replicas/coordinator.h"

@@ -1,4 +1,5 @@
-/* listeners.c - see listeners.h. */
+/* listeners.c - lists the functions that handle each internal event of the coordinator, in the
+ * order in which they are called. */
 #include "cluster/replicas/coordinator_private.h"
 
 const QfsListenerTable qfs_listeners = {

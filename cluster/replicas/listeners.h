@@ -1,6 +1,8 @@
-/* listeners.h - what a lower room tells the rooms above it, without knowing them.
+/* listeners.h - events by which a lower module of the coordinator notifies higher modules.
  *
- * listeners.c says who hears each event, and in which order.
+ * A module announces an event without depending on the modules that handle it. The constant
+ * table in listeners.c lists the listeners of each event in calling order. Listeners run
+ * synchronously inside the coordinator's current event. They do not block and return no errors.
  */
 #pragma once
 
@@ -8,51 +10,61 @@
 
 G_BEGIN_DECLS
 
-#define QFS_LISTENERS_MAX 6 /* of one event, with the NULL behind the last */
+/* Maximum number of listeners of one event, including the terminating NULL. */
+#define QFS_LISTENERS_MAX 6
 
 typedef void (*QfsListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c);
 typedef void (*QfsPeerListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer);
 
 typedef struct {
-  /* Before a view is proposed. */
-  QfsListeners rebalance_accepted; /* the view will have the holders that keys were copied to */
-  void (*view_drafted[QFS_LISTENERS_MAX])(const QfsCoordinator *c,
-                                          QfsView *view); /* may add to it */
+  /* ---- Events before a view is proposed ---- */
+  /* A rebalance has finished copying, and the next view will switch to its target. */
+  QfsListeners rebalance_accepted;
+  /* A view is about to be proposed. Listeners may add to it. */
+  void (*view_drafted[QFS_LISTENERS_MAX])(const QfsCoordinator *c, QfsView *view);
 
-  /* While a view is installed, in this order. */
-  QfsListeners keys_reassigned; /* nodes are about to own keys that they never had */
-  QfsListeners layout_ends;     /* the number of nodes or of replicas is about to change */
+  /* ---- Events while a view is installed, in this order ---- */
+  /* Nodes are about to become replicas of keys that they never stored. */
+  QfsListeners keys_reassigned;
+  QfsListeners layout_ends; /* The number of nodes or of replicas is about to change. */
   QfsPeerListeners node_in_sync;
   QfsListeners view_installed;
   QfsListeners holders_changed;
-  QfsListeners writes_may_go_on; /* also when a majority knows that a rest has ended */
+  /* Waiting writes may proceed. Also announced when a majority knows that the store is no longer
+   * idle. */
+  QfsListeners writes_may_go_on;
 
-  QfsPeerListeners node_lost; /* it does not count any more, and may return with less than it had */
+  /* A node has become unavailable. It may return with less data than it had. */
+  QfsPeerListeners node_lost;
   QfsListeners node_evicted;
-  QfsListeners losses_accepted;  /* other nodes have taken over what is left of lost keys */
-  QfsListeners settled;          /* a round of settling has ended well */
-  QfsListeners before_change;    /* a record of a user is about to be sent */
-  QfsListeners space_lacks;      /* a write found no space, and waits if some may come */
-  QfsListeners chunks_orphaned;  /* there may be chunks that no record will name */
-  QfsListeners chunks_uncertain; /* chunks of unknown writes may come to light */
+  /* The surviving nodes have taken over what remains of the keys that lost all their replicas. */
+  QfsListeners losses_accepted;
+  QfsListeners settled;       /* A sync round has succeeded. */
+  QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
+  QfsListeners space_lacks; /* A write found no disk space. It waits if listeners can free some. */
+  QfsListeners chunks_orphaned; /* There may be chunks that no record will ever refer to. */
+  /* Chunks of writes that the coordinator does not know of may appear on the nodes. */
+  QfsListeners chunks_uncertain;
 
-  /* The last `for_us` do not count against deadlines (liveness.c L3, L4). */
+  /* The last for_us microseconds do not count against request deadlines, because requests waited
+   * for slow disks or for each other and not for missing nodes. */
   void (*deadlines_held[QFS_LISTENERS_MAX])(QfsCoordinator *c, gint64 for_us,
                                             gboolean disks_are_slow);
-  /* A read met a row that does not match its checksum. `needed`: the node can't go on without
-   * it. */
+  /* A read found a row that does not match its checksum. `needed` is TRUE if the node cannot
+   * continue without that row. */
   void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
                                      gboolean needed, const char *reason);
   void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row);
   void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
   void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
   void (*key_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
-  void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key); /* for good */
+  /* The record of `key` is lost permanently. */
+  void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
 } QfsListenerTable;
 
 extern const QfsListenerTable qfs_listeners;
 
-/* Calls each listener of `event` with these arguments. */
+/* Calls each listener of `event` with the remaining arguments. */
 #define QFS_ANNOUNCE(event, ...)                                                                   \
   do {                                                                                             \
     for (guint listener = 0; qfs_listeners.event[listener] != NULL; listener++)                    \

@@ -1,4 +1,4 @@
-/* waiters.c - see waiters.h. */
+/* waiters.c - implements the queues of callbacks that waiters.h declares. */
 #include "cluster/replicas/waiters.h"
 
 typedef struct {

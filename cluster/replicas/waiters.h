@@ -1,6 +1,8 @@
-/* waiters.h - what goes on once something has changed: queues of functions with their data.
+/* waiters.h - queues of callbacks that wait for a change in the coordinator's state.
  *
- * Threading: the coordinator's thread.
+ * Each callback is called at most once, in the order in which it was added. A queue does not own
+ * the data of its callbacks. The functions run inside the coordinator's events and never block
+ * or fail.
  */
 #pragma once
 
@@ -10,9 +12,11 @@ G_BEGIN_DECLS
 
 typedef void (*QfsResume)(QfsCoordinator *c, gpointer data);
 
+/* Appends the callback `resume` with its `data` to the queue. */
 void qfs_waiters_add(GQueue *waiters, QfsResume resume, gpointer data);
-/* those of now: who is added meanwhile waits for the next time */
+/* Removes and calls all queued callbacks. A callback that is added meanwhile waits for the next
+ * call. */
 void qfs_waiters_resume(QfsCoordinator *c, GQueue *waiters);
-void qfs_waiters_clear(GQueue *waiters); /* they are never resumed */
+void qfs_waiters_clear(GQueue *waiters); /* Empties the queue without calling the callbacks. */
 
 G_END_DECLS

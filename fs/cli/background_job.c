@@ -1,5 +1,5 @@
-/* background_job.c - runs in the background of a store that a command asks for and waits for: gc, scrub,
- * repair. */
+/* background_job.c - starts a background job in the daemon (gc, scrub or repair) and waits for
+ * it to finish. */
 #include "fs/cli/cli.h"
 #include "fs/util/snapshot_name.h"
 
@@ -7,12 +7,14 @@
 #include <unistd.h>
 
 #define POLL_US (50 * 1000)
-/* A node that just returned, or a rename that just ended, is not worth a refusal. Counted in
- * looks, for the machine may stand still. */
+/* Number of polls for which a job may be blocked before the command fails. Brief delays, such as
+ * from a node that has just returned or a rename that has just finished, should not cause a
+ * failure. Polls are counted instead of time, because the whole machine may pause. */
 #define PATIENCE_LOOKS (5 * G_USEC_PER_SEC / POLL_US)
 #define BAR_WIDTH 40
 
-/* On a terminal only, and on standard error: the output stays clean. */
+/* Shows the job's progress on standard error if that is a terminal. Standard output is left
+ * untouched. */
 static void draw(const CliRun *run, JsonObject *status, gint64 began_us) {
   if (!isatty(STDERR_FILENO))
     return;
@@ -37,7 +39,8 @@ gint64 cli_number(JsonObject *status, const char *name) {
   return json_object_get_int_member_with_default(status, name, 0);
 }
 
-/* TRUE: it is over, one way or the other. */
+/* Polls the job's status once. Returns TRUE if the command should stop waiting, because the job
+ * has finished, has been blocked for too long, or its status cannot be read. */
 static gboolean look(const char *root, const CliRun *run, gint64 began_us, guint *waited,
                      gpointer data, int *out_status) {
   g_autoptr(JsonParser) parser = json_parser_new();

@@ -1,3 +1,5 @@
+/* cli.c - helpers shared by the subcommands: argument parsing, finding mounts and accessing
+ * control files. See cli.h. */
 #include "fs/cli/cli.h"
 
 #include "fs/control/control.h"
@@ -32,11 +34,13 @@ static guint count_arguments(char **arguments) {
 static int print_help(GOptionContext *context) {
   g_autofree char *help = g_option_context_get_help(context, TRUE, NULL);
   g_autoptr(GString) text = g_string_new(help);
-  g_string_replace(text, "\xe2\x80\xa6", "...", 0); /* GLib's "[OPTION...]" in any locale */
+  /* Replace GLib's Unicode ellipsis so that the help is the same in every locale. */
+  g_string_replace(text, "\xe2\x80\xa6", "...", 0);
   return cli_print(text->str) ? CLI_OK : CLI_FAILED;
 }
 
-/* Also where the arguments are wrong. */
+/* Returns TRUE if the command supports --json and argv contains it. This scan is separate from
+ * parsing, so that errors in the arguments are printed as JSON too. */
 static gboolean asks_for_json(const GOptionEntry *entries, char **argv) {
   gboolean takes_json = FALSE, asks = FALSE;
   for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
@@ -53,7 +57,8 @@ static const GOptionEntry *find_short(const GOptionEntry *entries, char name) {
   return NULL;
 }
 
-/* The letter of a short option in `word` that takes a value; NULL: there is none. */
+/* Returns a pointer to the first short option letter in `word` that takes a value, or NULL if
+ * there is none. */
 static const char *find_taker(const GOptionEntry *entries, const char *word) {
   const GOptionEntry *entry = NULL;
   for (const char *at = word[0] == '-' ? word + 1 : ""; (entry = find_short(entries, *at)) != NULL;
@@ -70,11 +75,12 @@ static gboolean is_long_taker(const GOptionEntry *entries, const char *word) {
   return FALSE;
 }
 
-/* "-n1" becomes "-n" "1", which is all that GLib understands. `is_posix`: options end before the
- * first argument. */
+/* Splits attached option values, so that "-n1" becomes "-n" "1", because GLib accepts only the
+ * second form. If `is_posix` is set, options end at the first non-option argument. */
 static GPtrArray *split_values(char **argv, const GOptionEntry *entries, gboolean is_posix) {
   GPtrArray *words = g_ptr_array_new_with_free_func(g_free);
-  gboolean is_value = TRUE, is_over = FALSE; /* the command's name is no option */
+  /* Treat argv[0] like a value, so that the command's name is not parsed as an option. */
+  gboolean is_value = TRUE, is_over = FALSE;
   for (char **word = argv; *word != NULL; word++) {
     const char *taker = is_value || is_over ? NULL : find_taker(entries, *word);
     const gboolean is_split = taker != NULL && taker[1] != '\0';
@@ -111,7 +117,8 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   if (entries != NULL)
     g_option_context_add_main_entries(context, entries, NULL);
   g_option_context_add_main_entries(context, own, NULL);
-  /* The parser drops arguments from the array that it is given, which nobody would free. */
+  /* GLib's parser removes elements from the array without freeing them, so give it a shallow
+   * copy. */
   g_autoptr(GPtrArray) words = split_values(argv, entries, usage->runs_command);
   g_autofree char **left = g_memdup2(words->pdata, sizeof(char *) * words->len);
   char **left_argv = left;
@@ -146,7 +153,8 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
              usage->too_many != NULL ? usage->too_many : "", program);
     return NULL;
   }
-  /* The first argument is always a path; an empty one would mean the working directory. */
+  /* The first argument is always a path. Reject an empty one, which would mean the working
+   * directory. */
   if (count > 0 && *arguments[0] == '\0') {
     cli_fail(CLI_CODE_USAGE, "%s: the path is empty; see '%s --help'", command, program);
     return NULL;
@@ -169,8 +177,8 @@ int cli_print_version(void) {
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }
 
-/* A FUSE file system with a control tree; an ordinary directory that happens to have the name is
- * none. */
+/* Returns TRUE if `dir` is the root of a FUSE file system that has a .quorumfs control
+ * directory. An ordinary directory named .quorumfs does not qualify. */
 static gboolean is_mount_root(const char *dir) {
   g_autofree char *control = g_build_filename(dir, ".quorumfs", "rpc", NULL);
   struct stat st;
@@ -179,7 +187,8 @@ static gboolean is_mount_root(const char *dir) {
          fs.f_type == FUSE_SUPER_MAGIC;
 }
 
-/* The mount that a crashed daemon left and `absolute` lies in; NULL: none. */
+/* Returns the dead mount, left by a crashed daemon, that contains the path `absolute`, or NULL
+ * if there is none. */
 static QfsMount *find_dead_mount(const char *absolute) {
   g_autofree char *real = qfs_mountpoint_resolve(absolute);
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
@@ -193,7 +202,8 @@ static QfsMount *find_dead_mount(const char *absolute) {
   return NULL;
 }
 
-/* The kernel keeps everybody else out of a mount without allow_other, even root. */
+/* Prints a "permission denied" error. If another user mounted the store without allow_other, the
+ * message says so, because the kernel then denies access to everyone else, including root. */
 static void tell_kept_out(const char *path, const char *absolute) {
   g_autoptr(QfsMount) mount = cli_mount_of(absolute);
   const struct passwd *user =
@@ -220,7 +230,7 @@ static void tell_not_mounted(const char *path, const char *absolute) {
 
 static void tell_not_found(const char *path, const char *absolute) {
   g_autoptr(QfsMount) dead = find_dead_mount(absolute);
-  /* not even root, without allow_other */
+  /* Without allow_other, even root is denied access to another user's mount. */
   if (dead == NULL && access(absolute, F_OK) != 0 && errno == EACCES) {
     tell_kept_out(path, absolute);
     return;
@@ -246,9 +256,10 @@ static gboolean is_hidden(const char *root, const char *key) {
   return hidden;
 }
 
-#define LINKS_MAX 40 /* as the kernel has it */
+#define LINKS_MAX 40 /* Same limit on symbolic links as in the kernel. */
 
-/* Newly allocated, absolute. */
+/* Resolves the symbolic links in the directories of `given`, and in its last component if
+ * `last_too` is set. Returns a newly allocated absolute path. */
 static char *follow_links(const char *given, gboolean last_too) {
   char *path = g_canonicalize_filename(given, NULL);
   for (int i = 0; i < LINKS_MAX; i++) {
@@ -265,7 +276,8 @@ static char *follow_links(const char *given, gboolean last_too) {
   return path;
 }
 
-/* The mountpoint that `absolute` names on its way, newly allocated; NULL: there is none. */
+/* Returns the nearest ancestor of `absolute` that is a quorumfs mount point, newly allocated, or
+ * NULL if there is none. With `or_itself`, the path itself is a candidate too. */
 static char *root_of(const char *absolute, gboolean or_itself) {
   g_autofree char *root = or_itself ? g_strdup(absolute) : g_path_get_dirname(absolute);
   while (!is_mount_root(root)) {
@@ -287,7 +299,7 @@ gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, c
     return FALSE;
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
   g_autofree char *root = root_of(absolute, or_itself);
-  if (root == NULL) { /* a symbolic link may lead into the store, past its mountpoint */
+  if (root == NULL) { /* A symbolic link may point into the store without naming its mount point. */
     g_autofree char *real = follow_links(path, or_itself);
     root = root_of(real, or_itself);
     if (root != NULL) {
@@ -372,7 +384,9 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
 
 gboolean cli_is_shared(const char *path) {
   g_autoptr(QfsMount) mount = cli_mount_of(path);
-  if (mount == NULL) { /* only then: following links may wait for a store that does not answer */
+  /* Resolve symbolic links only as a fallback, because doing so can block on an unresponsive
+   * store. */
+  if (mount == NULL) {
     g_autofree char *real = qfs_mountpoint_resolve(path);
     mount = cli_mount_of(real);
   }

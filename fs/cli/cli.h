@@ -1,8 +1,13 @@
-/* cli.h - what the subcommands share: one-line errors, argument parsing, finding the mount of a
- * path, and the client side of .quorumfs/rpc.
+/* cli.h - code shared by the subcommands: error reporting, argument parsing, finding the mount
+ * that contains a path, and the client side of .quorumfs/rpc.
  *
- * Each subcommand is a function that gets argv with its own name as argv[0] and returns the exit
- * status. Errors are one line on standard error, "quorumfs: ...". Threading: the main thread only.
+ * Each subcommand is a function that receives argv, with its own name as argv[0], and returns
+ * the exit status.
+ *
+ * Errors: each error is printed to standard error as one line, "quorumfs: ...".
+ *
+ * Threading: call these functions from the main thread only. A function that accesses a mount
+ * blocks until the daemon responds, unless its comment states otherwise.
  */
 #pragma once
 
@@ -13,8 +18,10 @@
 
 G_BEGIN_DECLS
 
-enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_CONFLICT = 3 /* --if-timestamp */ };
+/* Exit statuses of the subcommands. */
+enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_CONFLICT = 3 /* --if-timestamp failed */ };
 
+/* The entry points of the subcommands. Each one returns the exit status of the program. */
 int cli_mount(int argc, char **argv);
 int cli_umount(int argc, char **argv);
 int cli_put(int argc, char **argv);
@@ -32,148 +39,188 @@ int cli_with(int argc, char **argv);
 int cli_copy(int argc, char **argv);
 int cli_undelete(int argc, char **argv);
 
-/* As `quorumfs mount -q -c --remove -o LIST PATH`, but the daemon is a child that ends when this
- * process does. `existing`: no store is made. Exit status; *out_daemon is 0 if none was started. */
+/* Mounts a store for the duration of one command. The effect is that of `quorumfs mount -q -c
+ * --remove -o LIST PATH`, except that the daemon is a child process that exits when this process
+ * does. If `existing` is set, a missing store is an error and is not created. Returns the exit
+ * status of the mount. *out_daemon receives the daemon's PID, or 0 if no daemon was started. */
 int cli_mount_briefly(const char *list, gboolean existing, const char *path, pid_t *out_daemon);
 
-/* What went wrong, for scripts: error.c has the words. */
+/* Error categories that scripts see with --json. error.c maps each category to its JSON string. */
 typedef enum {
-  CLI_CODE_FAILED, /* nothing of the following */
+  CLI_CODE_FAILED, /* An error that fits no other category. */
   CLI_CODE_USAGE,
   CLI_CODE_NOT_MOUNTED,
-  CLI_CODE_NO_ANSWER, /* of the daemon */
-  CLI_CODE_NOT_A_KEY, /* the path can't have a value */
+  CLI_CODE_NO_ANSWER, /* The daemon does not respond. */
+  CLI_CODE_NOT_A_KEY, /* The path cannot hold a value (a directory, for example). */
   CLI_CODE_NOT_FOUND,
-  CLI_CODE_CONFLICT, /* --if-timestamp */
+  CLI_CODE_CONFLICT, /* The stored timestamp differs from the one given with --if-timestamp. */
   CLI_CODE_NO_QUORUM,
-  CLI_CODE_TIMEOUT, /* the outcome is unknown */
-  CLI_CODE_WAITS,   /* it goes on by itself */
+  CLI_CODE_TIMEOUT, /* The request timed out, and its outcome is unknown. */
+  CLI_CODE_WAITS,   /* A background job is blocked and will resume automatically. */
   CLI_CODE_BUSY,
   CLI_CODE_DENIED,
   CLI_CODE_NO_SPACE,
   CLI_CODE_TOO_LARGE,
   CLI_CODE_OVERFLOW,
   CLI_CODE_IO,
-  CLI_CODE_UNSUPPORTED, /* by the engine of this store */
+  CLI_CODE_UNSUPPORTED, /* The store's engine does not support the command. */
 } CliCode;
-CliCode cli_code(int error); /* of an errno */
+CliCode cli_code(int error); /* Returns the error category of the errno value `error`. */
 
-/* Errors go to standard error, as one line: "quorumfs: " and the message, control characters
- * replaced; or, once cli_parse has seen --json, an object with "code" and "message". */
+/* Prints an error to standard error as one line: "quorumfs: " and the message, with control
+ * characters replaced. If cli_parse has seen --json, the line is a JSON object with the members
+ * "code" and "message" instead. */
 void cli_fail(CliCode code, const char *format, ...) G_GNUC_PRINTF(2, 3);
-/* "timestamp": the stored one, "0" if there is no such key. */
+/* Like cli_fail, for a failed --if-timestamp condition. The JSON object also contains
+ * `timestamp`, which is the stored timestamp, or "0" if the key does not exist. */
 void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PRINTF(2, 3);
-/* For commands without --json. */
+/* Like cli_fail with the generic category CLI_CODE_FAILED. Intended for commands that have no
+ * --json option. */
 void cli_error(const char *format, ...) G_GNUC_PRINTF(1, 2);
+/* Selects whether later errors are printed as JSON objects or as plain text. */
 void cli_errors_as_json(gboolean json);
-/* `text`, which is UTF-8, as a string of JSON without control characters. */
+/* Appends `len` bytes of UTF-8 `text` to `out` as a quoted JSON string, with all control
+ * characters escaped. */
 void cli_json_append(GString *out, const char *text, gsize len);
 
+/* The help text and the argument rules of one subcommand. */
 typedef struct {
-  const char *arguments;   /* what follows the options in the first line of help */
-  const char *summary;     /* before the options */
-  const char *description; /* after them; may be NULL */
-  int min, max;            /* how many arguments that are no options */
-  gboolean runs_command;   /* options after the first argument are the command's own */
-  gboolean takes_value;    /* an argument may be any text */
-  const char *too_many;    /* follows "too many arguments"; may be NULL */
+  const char *arguments;   /* Synopsis of the arguments, shown in the first line of the help. */
+  const char *summary;     /* Help text shown before the list of options. */
+  const char *description; /* Help text shown after the list of options; may be NULL. */
+  int min, max;            /* Minimum and maximum number of non-option arguments. */
+  /* The arguments are a command to run, so option parsing stops at the first one. */
+  gboolean runs_command;
+  gboolean takes_value; /* An argument may be arbitrary text, even text that starts with '-'. */
+  const char *too_many; /* Hint appended to the error "too many arguments"; may be NULL. */
 } CliUsage;
 
-/* Parses argv by `entries` (which may be NULL). The arguments that are no options, NULL-terminated.
- * NULL: help or an error was printed, and *out_status is the exit status. */
+/* Parses argv using the options in `entries`, which may be NULL. Returns the non-option
+ * arguments as a newly allocated, NULL-terminated array. Returns NULL after printing the help,
+ * the version or an error; *out_status is then the exit status. */
 char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntry *entries,
                  int *out_status);
 
-/* Writes everything to standard output and flushes; FALSE: an error was printed. */
+/* Writes `text` to standard output and flushes it. On failure, prints an error and returns
+ * FALSE. */
 gboolean cli_print(const char *text);
-int cli_print_version(void); /* exit status */
+/* Prints the program version and the store schema version. Returns the exit status. */
+int cli_print_version(void);
 
-/* The mount that `path` (made absolute, "." and ".." taken lexically) lies in, found by walking up
- * from its parent, or from itself with `or_itself`, until there is a .quorumfs control directory.
- * `out_key` (may be NULL): the path relative to it. FALSE: an error was printed; also, without
- * `or_itself`, where another file system is mounted over the path. */
+/* Finds the mount that contains `path`. The path is made absolute, with "." and ".." resolved
+ * lexically. The search walks up from the parent of the path (from the path itself if
+ * `or_itself` is set) until it finds a .quorumfs control directory.
+ *
+ * *out_root receives the mount point, and *out_key the path relative to it; both are newly
+ * allocated, and `out_key` may be NULL. On failure, prints an error and returns FALSE. Without
+ * `or_itself`, it is also a failure if another file system is mounted over the path.
+ */
 gboolean cli_find_mount(const char *path, gboolean or_itself, char **out_root, char **out_key);
-/* The same of where symbolic links on the way lead; with `last_too` also one at the end. */
+/* Like cli_find_mount, but first follows the symbolic links in the directories of `path`. If
+ * `last_too` is set, a symbolic link in the last component is followed as well. `out_key` must
+ * not be NULL. */
 gboolean cli_find_target(const char *path, gboolean or_itself, gboolean last_too, char **out_root,
                          char **out_key);
 
-/* TRUE: `path` is no key, but the store's own, and an error was printed. `key`: from
- * cli_find_mount. */
+/* Prints an error and returns TRUE if `key` is the reserved name .quorumfs or lies below it.
+ * `key` is the result of cli_find_mount for `path`. */
 gboolean cli_is_reserved(const char *path, const char *key);
 
 typedef enum {
   CLI_ANSWERS,
-  CLI_REFUSES /* stat(2) fails there */,
-  CLI_SILENT /* for 2.5 s */
+  CLI_REFUSES /* The file system returns an error. */,
+  CLI_SILENT /* The file system did not respond within 2.5 s. */
 } CliAnswer;
-/* What the file system at `path` does when asked. Never waits longer, whatever its daemon does. */
+/* Probes whether the file system at `path` responds. Blocks for at most 2.5 s, even if its
+ * daemon hangs. */
 CliAnswer cli_ask(const char *path);
-/* The mount that `path` lies in by its text alone; NULL: none does. Asks no daemon. */
+/* Returns the quorumfs mount that contains `path`, or NULL if there is none. Only the text of
+ * the path is compared with the mount table, so no daemon is contacted. The caller frees the
+ * result. */
 QfsMount *cli_mount_of(const char *path);
-/* By a signal, as of job control or a debugger. */
+/* Returns TRUE if process `pid` is stopped, for example by job control or a debugger. */
 gboolean cli_process_is_stopped(int pid);
-/* TRUE: the daemon that serves `path` is stopped, for 2.5 s already, and an error was printed. Asks
- * nothing of the daemon: who is only slow may be waited for. */
+/* Prints an error and returns TRUE if the daemon that serves `path` is stopped and stays stopped
+ * for 2.5 s. No request is sent to the daemon, so a daemon that is merely slow passes this
+ * check. */
 gboolean cli_is_stopped(const char *path);
-/* FALSE: the daemon that serves `path` is silent, and an error was printed that names its process
- * and how to end it. */
+/* Returns TRUE unless the daemon that serves `path` fails to respond within 2.5 s. In that case,
+ * prints an error that names the daemon's process and explains how to kill it. */
 gboolean cli_answers(const char *command, const char *path);
 
-/* The text of ROOT/.quorumfs/NAME; NULL and *error. */
+/* Returns the newly allocated contents of ROOT/.quorumfs/NAME. On failure, returns NULL and sets
+ * *error. */
 char *cli_read_control(const char *root, const char *name, GError **error);
-/* From status.json of the mount at `root`: the daemon's process (0: in another PID namespace) and
- * the store's directory (newly allocated). FALSE: it can't be had. Either may be NULL. */
+/* Reads the daemon's PID and the store's directory from status.json of the mount at `root`. The
+ * PID is 0 if the daemon is in another PID namespace. *out_store is newly allocated. Either
+ * output pointer may be NULL. Returns FALSE if status.json cannot be read. */
 gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store);
 
-/* Prints one line, and how to go over to this program, if the daemon of the mount `root` runs an
- * older version or another build of this one. */
+/* Prints a one-line warning with upgrade instructions if the daemon of the mount `root` runs an
+ * older version of this program, or a different build of the same version. */
 void cli_tell_older(const char *root);
 
-/* Without a path: the mount at $QUORUMFS, else the one that the working directory is in, else the
- * only one that the caller made, dead or not (root: that anybody did); newly allocated. NULL: an
- * error was printed. */
+/* Chooses the mount for a command that was given no path. The first of these that exists is
+ * used:
+ * - the mount at $QUORUMFS;
+ * - the mount that contains the working directory;
+ * - the caller's only mount, even if its daemon is dead (for root, the only mount of any user).
+ *
+ * Returns the newly allocated mount point, or NULL after printing an error.
+ */
 char *cli_choose_mount(const char *command);
-/* Writes `text` and a line end to ROOT/.quorumfs/NAME; 0 or an errno. */
+/* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const char *root, const char *name, const char *text);
-/* The object that status.json holds; `parser` owns it. NULL and *error: it can't be had. */
+/* Reads and parses status.json of the mount at `root`. Returns its top-level object, which
+ * `parser` owns. On failure, returns NULL and sets *error. */
 JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error);
-JsonObject *cli_parse_status(const char *text, JsonParser *parser,
-                             GError **error);            /* the same, of its text */
-gint64 cli_number(JsonObject *status, const char *name); /* 0: it has none of this name */
+/* Like cli_read_status, but parses status.json text that was already read. */
+JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **error);
+/* Returns the integer member `name` of `status`, or 0 if there is no such member. */
+gint64 cli_number(JsonObject *status, const char *name);
 
-/* Work in the background that `now`, written to .quorumfs/COMMAND, asks for: background_job.c. */
+/* Describes a background job of the daemon (gc, scrub or repair), which is started by writing
+ * "now" to .quorumfs/COMMAND. See background_job.c. */
 typedef struct CliRun CliRun;
 struct CliRun {
   const char *command;
-  const char *word;                          /* in place of `now`; or NULL */
-  const char *running, *waits_for, *percent; /* members of status.json; percent may be NULL */
+  const char *word; /* Word to write instead of "now", or NULL. */
+  /* Names of the status.json members that report whether the job is running, what blocks it, and
+   * its progress. `percent` may be NULL. */
+  const char *running, *waits_for, *percent;
   gboolean needs_replicas;
-  /* prints the result; exit status */
+  /* Called when the job has finished. Prints the result and returns the exit status. */
   int (*over)(const CliRun *run, JsonObject *status, gpointer data);
 };
-/* Asks for it and waits until it is over, or can't go on now; exit status. */
+/* Starts the background job `run` and waits until it has finished or has been blocked for
+ * several seconds. Returns the exit status. */
 int cli_run(const char *path, const CliRun *run, gpointer data);
-/* Does `path` lie in a mount over etcd? */
+/* Returns TRUE if `path` is in a mount of a multi-host store (etcd engine). */
 gboolean cli_is_shared(const char *path);
-/* TRUE: the store at `root` has no replicas of its own, and an error was printed. */
+/* Prints an error and returns TRUE if the store at `root` uses the etcd engine and therefore has
+ * no replicas of its own. */
 gboolean cli_lacks_replicas(const char *command, const char *root);
-/* What `error` (an errno) means in the store of `path`; static. NULL: it speaks for itself. */
+/* Returns a static string that explains what the errno value `error` means for the store that
+ * contains `path`, or NULL if the standard error text is sufficient. */
 const char *cli_explain(const char *path, int error);
-/* The number of nodes, from status.json. FALSE: it can't be had. */
+/* Reads the store's number of nodes from status.json. Returns FALSE if the file cannot be read. */
 gboolean cli_read_nodes(const char *root, guint *out_nodes);
 
-/* "--OPTION T": 0 ... 2^64-1, decimal digits only. FALSE: an error was printed. */
+/* Checks that `text`, the value of --OPTION, is a decimal timestamp from 0 to 2^64-1. If not,
+ * prints an error and returns FALSE. */
 gboolean cli_parse_timestamp(const char *option, const char *text);
 
 typedef struct {
   const char *path;
-  const char *timestamp;    /* NULL: the store's clock */
-  const char *if_timestamp; /* only if that is stored; NULL: whatever is */
+  const char *timestamp; /* Timestamp of the change; NULL to use the store's clock. */
+  /* Timestamp that the stored version must have; NULL for an unconditional change. */
+  const char *if_timestamp;
   gboolean deletes;
-  const char *value;    /* of a put; NULL: all of standard input */
-  gboolean json, quiet; /* how the outcome is printed */
+  const char *value;    /* Value to put; NULL to read the value from standard input. */
+  gboolean json, quiet; /* The --json and --quiet options, which control the output. */
 } CliChange;
-/* One put or delete through the daemon that serves the path. Exit status. */
+/* Performs one put or delete through the daemon that serves the path, and prints the outcome.
+ * Returns the exit status. */
 int cli_rpc(const CliChange *change);
 
 G_END_DECLS

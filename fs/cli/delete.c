@@ -1,4 +1,4 @@
-/* delete.c - quorumfs delete. */
+/* delete.c - the `quorumfs delete` command, which deletes a key. */
 #include "fs/cli/cli.h"
 
 int cli_delete(int argc, char **argv) {

@@ -1,4 +1,5 @@
-/* error.c - errors of the commands: a line for people, or with --json an object for scripts. */
+/* error.c - prints the errors of the subcommands as a line of text or, with --json, as a JSON
+ * object. */
 #include "fs/cli/cli.h"
 #include "fs/util/printable.h"
 
@@ -6,7 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Scripts rely on these words: man page, "Errors as JSON". */
+/* Error codes in JSON output. Scripts depend on these strings, which the man page lists under
+ * "Errors as JSON". */
 static const char *const words[] = {
     [CLI_CODE_FAILED] = "failed",
     [CLI_CODE_USAGE] = "usage",
@@ -43,7 +45,7 @@ CliCode cli_code(int error) {
     return CLI_CODE_TIMEOUT;
   case ENOTCONN:
   case ECONNABORTED:
-  case ECANCELED: /* over io_uring */
+  case ECANCELED: /* With io_uring, the end of the connection is reported as ECANCELED. */
     return CLI_CODE_NOT_MOUNTED;
   case EACCES:
   case EPERM:
@@ -77,7 +79,8 @@ void cli_json_append(GString *out, const char *text, gsize len) {
       g_string_append_printf(out, "\\%c", (char)c);
     else if (c == '\n')
       g_string_append(out, "\\n");
-    else if (g_unichar_iscntrl(c)) /* so that no terminal obeys it */
+    /* Escape control characters so that no terminal interprets them. */
+    else if (g_unichar_iscntrl(c))
       g_string_append_printf(out, "\\u%04x", c);
     else
       g_string_append_len(out, at, g_utf8_next_char(at) - at);

@@ -1,5 +1,5 @@
-/* gc.c - quorumfs gc: forgets what was deleted and gives back the space that no value uses,
- * now. */
+/* gc.c - the `quorumfs gc` command, which immediately collects tombstones and reclaims unused
+ * chunks, or deletes all automatic snapshots. */
 #include "fs/cli/cli.h"
 
 static int print_result(const CliRun *run, JsonObject *status, gpointer data) {

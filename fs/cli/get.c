@@ -1,4 +1,5 @@
-/* get.c - quorumfs get: the bytes of a value, or with --json one version in an object. */
+/* get.c - the `quorumfs get` command, which prints the bytes of a value or, with --json, an
+ * object that describes one version. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
 #include "fs/ops/read_version.h"
@@ -10,16 +11,17 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
-/* The longest value that is told as JSON. */
+/* Maximum size of a value that can be printed as JSON. */
 #define JSON_BYTES_MAX (1 << 30)
-/* So often a value is read that others change all the time. */
+/* Maximum number of attempts to read one consistent version of a value that keeps changing. */
 #define TRIES_MAX 100
 
 enum { GET_NONE = 1, GET_ERROR = 2 };
 
 static int failed(const char *path, int error) {
   const char *explanation = cli_explain(path, error);
-  if (error == EINVAL || error == ENXIO) { /* of a pipe, a device; of a socket */
+  /* EINVAL means a pipe or a device, and ENXIO a socket. */
+  if (error == EINVAL || error == ENXIO) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: is not a regular file", path);
     return GET_ERROR;
   }
@@ -41,13 +43,15 @@ static int failed(const char *path, int error) {
   return code == CLI_CODE_NOT_FOUND ? GET_NONE : GET_ERROR;
 }
 
-/* Opens what has a value; -1: errno. */
+/* Opens `path` for reading and checks that it is a regular file. On failure, returns -1 and sets
+ * errno. */
 static int open_value(const char *path, int flags) {
-  /* a fifo has no value to wait for */
+  /* O_NONBLOCK keeps the open of a FIFO from blocking. */
   const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   struct stat st;
   if (fd < 0) {
-    if (errno == EINVAL && stat(path, &st) == 0) /* O_DIRECT, of a directory */
+    /* Opening a directory with O_DIRECT fails with EINVAL. */
+    if (errno == EINVAL && stat(path, &st) == 0)
       errno = S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
     return -1;
   }
@@ -62,7 +66,7 @@ static int open_value(const char *path, int flags) {
   return -1;
 }
 
-/* ---- the bytes ---- */
+/* ---- printing the raw value ---- */
 
 static int copy_out(const char *path, int fd) {
   g_autofree char *buffer = g_malloc(PIECE_BYTES);
@@ -96,9 +100,9 @@ static int print_bytes(const char *path) {
   return status;
 }
 
-/* ---- one version ---- */
+/* ---- printing one version as JSON ---- */
 
-/* 0 or an errno. */
+/* Reads the whole file into `value`. Returns 0 or an errno value. */
 static int read_all(int fd, GByteArray *value) {
   g_autofree guint8 *buffer = g_malloc(PIECE_BYTES);
   g_byte_array_set_size(value, 0);
@@ -114,7 +118,8 @@ static int read_all(int fd, GByteArray *value) {
   }
 }
 
-/* 0, an errno, or EAGAIN: parts of several versions were read. */
+/* Reads a value together with its version information. Returns 0, EAGAIN if the data came from
+ * more than one version, or another errno value. */
 static int read_version(const char *path, GByteArray *value, QfsReadVersion *out_version) {
   const int fd = open_value(path, O_DIRECT);
   if (fd < 0)
@@ -136,7 +141,8 @@ static int print_version(const char *path) {
     return failed(path, error == EAGAIN ? EBUSY : error);
   const char *bytes = (const char *)value->data;
   g_autoptr(GString) line = g_string_new("{");
-  /* false where there is a NUL */
+  /* g_utf8_validate_len also rejects NUL bytes, so a value that contains one is printed in
+   * base64. */
   if (value->len == 0 || g_utf8_validate_len(bytes, value->len, NULL)) {
     g_string_append(line, "\"value\": ");
     cli_json_append(line, bytes, value->len);

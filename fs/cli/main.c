@@ -1,4 +1,4 @@
-/* main.c - the quorumfs program: finds the subcommand and hands over to it. */
+/* main.c - the entry point of the quorumfs program, which dispatches to the subcommand. */
 #include "fs/cli/cli.h"
 #include "fs/daemon/options.h"
 
@@ -59,11 +59,12 @@ static const char help[] =
     "  -h, --help       print this text\n"
     "  -V, --version    print the version, and the schema of the stores that it writes\n";
 
-/* Exit statuses that mount(8) has, and takes over from its helpers. */
+/* Exit statuses that mount(8) defines and passes on from its helper programs. */
 enum { MOUNT8_USAGE = 1, MOUNT8_FAILED = 32 };
 
-/* mount(8) and fstab call "mount.fuse.quorumfs SOURCE MOUNTPOINT [-o OPTIONS] [-sfnv]": the source
- * is the store's directory, or any word without '/' when the options name the store. */
+/* Runs as the helper that mount(8) and fstab invoke: "mount.fuse.quorumfs SOURCE MOUNTPOINT [-o
+ * OPTIONS] [-sfnv]". SOURCE is the store's directory, or any word without '/' if the options
+ * name the store. */
 static int run_for_mount8(int argc, char **argv) {
   if (argc < 3) {
     cli_error("usage: mount.fuse.quorumfs SOURCE MOUNTPOINT [-o OPTIONS]");
@@ -71,7 +72,7 @@ static int run_for_mount8(int argc, char **argv) {
   }
   g_autoptr(GPtrArray) arguments = g_ptr_array_new();
   g_autofree char *store = NULL;
-  gboolean named = FALSE; /* by the options */
+  gboolean named = FALSE; /* Set if the -o options name the store. */
   g_ptr_array_add(arguments, (gpointer) "mount");
   g_ptr_array_add(arguments, (gpointer) "--quiet");
   if (strchr(argv[1], '/') != NULL) {
@@ -98,7 +99,7 @@ static int run_for_mount8(int argc, char **argv) {
       cli_error("mount.fuse.quorumfs: unknown argument '%s'", argv[i]);
       return CLI_USAGE;
     } else if (strchr(argv[i], 'f') != NULL) {
-      return CLI_OK; /* "fake" */
+      return CLI_OK; /* The -f option of mount(8) requests a dry run. */
     }
   }
   if (named == (store != NULL)) {
@@ -114,11 +115,13 @@ static int run_for_mount8(int argc, char **argv) {
   return cli_mount(count, (char **)arguments->pdata);
 }
 
-/* Whoever starts us may have closed some of them, and what is opened next would take their
- * place. */
+/* Opens /dev/null on any standard descriptor that the parent process left closed. Otherwise the
+ * next file opened would take that descriptor's number. */
 static void open_standard_files(void) {
   int fd;
-  if (fcntl(STDIN_FILENO, F_GETFD) < 0) /* reading it still fails: it is no empty value */
+  /* Open standard input write-only, so that reading it still fails instead of yielding an empty
+   * value. */
+  if (fcntl(STDIN_FILENO, F_GETFD) < 0)
     (void)!open("/dev/null", O_WRONLY);
   do
     fd = open("/dev/null", O_RDWR);
@@ -130,7 +133,8 @@ static void open_standard_files(void) {
 int main(int argc, char **argv) {
   open_standard_files();
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
-  /* Without that helper in /sbin, mount.fuse runs "quorumfs SOURCE MOUNTPOINT -o OPTIONS". */
+  /* If the helper mount.fuse.quorumfs is not installed in /sbin, mount.fuse runs "quorumfs
+   * SOURCE MOUNTPOINT -o OPTIONS" instead. */
   const gboolean is_by_mount_fuse = argc == 5 &&
                                     (argv[1][0] == '/' || strcmp(argv[1], QFS_ETCD_SOURCE) == 0) &&
                                     strcmp(argv[3], "-o") == 0;

@@ -1,5 +1,5 @@
-/* mount.c - quorumfs mount: checks everything that can be checked, and only then starts to
- * serve. */
+/* mount.c - the `quorumfs mount` command, which performs every possible check before it starts
+ * the daemon. */
 #include "fs/cli/cli.h"
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/mountpoint.h"
@@ -77,10 +77,10 @@ static const char description[] =
     "usage, the store or the mountpoint is in use, or etcd or the object store cannot be used.";
 
 typedef struct {
-  char **lists; /* of -o */
+  char **lists; /* The arguments of all -o options. */
   gboolean foreground, create, remove, reuse, quiet;
   gboolean existing;
-  pid_t *out_child; /* of cli_mount_briefly; else NULL */
+  pid_t *out_child; /* Receives the daemon's PID for cli_mount_briefly; otherwise NULL. */
 } Flags;
 
 static int usage_error(GError *error) {
@@ -94,7 +94,8 @@ static gboolean inside(const char *path, const char *dir) {
   return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0' || len == 1);
 }
 
-/* What is there of `dir` must be directories. *out_nearest: the innermost that is there. */
+/* Checks that the existing components of the path `dir` are directories. *out_nearest receives
+ * the deepest one that exists. */
 static gboolean check_path(const char *what, const char *dir, char **out_nearest) {
   g_autofree char *nearest = g_strdup(dir);
   struct stat st;
@@ -118,8 +119,8 @@ static gboolean check_path(const char *what, const char *dir, char **out_nearest
   return TRUE;
 }
 
-/* Can files be made in the store's directory, or it itself? Tried, because file systems such as
- * /proc refuse even root. */
+/* Checks that the store's directory is usable or can be created. Creation is tested with a real
+ * mkdir, because file systems such as /proc refuse it even to root. */
 static gboolean check_store(const char *store) {
   g_autofree char *nearest = NULL;
   if (!check_path("store", store, &nearest))
@@ -144,8 +145,9 @@ static gboolean has_replica(const char *node_dir) {
   return path != NULL && access(path, F_OK) == 0;
 }
 
-/* May `name` lie in the directory of a store that is still to be made? What a loss of power cut
- * short had a name for the time being. */
+/* Returns TRUE if the entry `name` is acceptable in the directory of a store that has not been
+ * created yet. This includes temporary files left by a creation that a power failure
+ * interrupted. */
 static gboolean may_be_there(const QfsOptions *options, const char *name) {
   static const char *const known[] = {"lost+found", "lock", "options", NULL};
   g_autofree char *path = g_build_filename(options->engine.store, name, NULL);
@@ -159,8 +161,9 @@ static gboolean may_be_there(const QfsOptions *options, const char *name) {
   return may;
 }
 
-/* Tells whether the store is still to be made: then nobody else's files may be in its directory. A
- * store that lost its store.conf is known by its replicas. */
+/* Determines whether the store must be created and sets options->is_new. The directory of a new
+ * store must not contain unrelated files. A store that has lost its store.conf is recognized by
+ * its replicas. */
 static gboolean check_new(QfsOptions *options) {
   const char *store = options->engine.store;
   g_autofree char *conf = g_build_filename(store, "store.conf", NULL);
@@ -194,20 +197,22 @@ static gboolean check_new(QfsOptions *options) {
   return TRUE;
 }
 
-/* Is `dir` a file, or below one? */
+/* Returns TRUE if `dir` or one of its ancestors exists but is not a directory. */
 static gboolean is_blocked(const char *dir) {
   struct stat st;
   return stat(dir, &st) == 0 ? !S_ISDIR(st.st_mode) : errno == ENOTDIR;
 }
 
-/* Neither of them may hide the mount or be hidden by it. */
+/* Checks the store's directory and the node directories. None of them may contain the mount
+ * point or lie inside it. */
 static gboolean check_directories(const char *mountpoint, const QfsEngineConfig *engine) {
   for (guint i = 0; i <= engine->nodes; i++) {
     const char *dir = i == 0 ? engine->store : engine->node_dirs[i - 1];
     if (dir == NULL)
       continue;
     g_autofree char *what = g_strdup_printf("node %u:", i), *nearest = NULL;
-    /* A node's disk may be broken: what is no plain mistake is left to the engine. */
+    /* A node's disk may be broken, so reject only obvious user mistakes and leave other errors
+     * to the engine. */
     if (i > 0 && is_blocked(dir) && !check_path(what, dir, &nearest))
       return FALSE;
     g_autofree char *real = qfs_mountpoint_resolve(dir);
@@ -219,7 +224,8 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
   return TRUE;
 }
 
-/* Who logs must not wait for the mount that it serves. */
+/* Opens the log file. The file must be outside the mount, because a daemon that logged to its
+ * own mount would wait for itself. */
 static gboolean open_log(const char *path, const char *mountpoint) {
   g_autofree char *real = path != NULL ? qfs_mountpoint_resolve(path) : NULL;
   if (real != NULL && inside(real, mountpoint)) {
@@ -233,8 +239,8 @@ static gboolean open_log(const char *path, const char *mountpoint) {
   return FALSE;
 }
 
-/* Would the kernel and fusermount3 let this user mount at all? Better told before a store is made.
- */
+/* Checks that the kernel and fusermount3 will allow this user to mount, so that a problem is
+ * reported before a store is created. */
 static gboolean check_fuse(const QfsOptions *options, const char *mountpoint) {
   if (access("/dev/fuse", F_OK) != 0) {
     cli_error("/dev/fuse is missing: load the module with 'modprobe fuse' (in a container: give it "
@@ -288,7 +294,8 @@ static gboolean is_continued(const char *piece) {
   return (len - end) % 2 == 1;
 }
 
-/* Does -o say more than which store is meant? */
+/* Returns TRUE if the -o lists contain any option other than store=, nodes=, replicas= and
+ * `existing`. */
 static gboolean has_other_options(char **lists) {
   for (char **list = lists; list != NULL && *list != NULL; list++) {
     g_auto(GStrv) pieces = g_strsplit(*list, ",", -1);
@@ -307,7 +314,9 @@ static gboolean wants_other_size(const QfsEngineConfig *engine) {
          (nodes != engine->nodes || replicas != engine->replicas);
 }
 
-/* An option that was meant for another store moves all data of this one. */
+/* Prepares a notice for the user if the options change the number of nodes or replicas. An
+ * option that was meant for another store would otherwise silently rebalance all data of this
+ * one. */
 static void note_other_size(QfsOptions *options) {
   const QfsEngineConfig *engine = &options->engine;
   guint nodes, replicas;
@@ -318,14 +327,14 @@ static void note_other_size(QfsOptions *options) {
                         nodes, replicas, engine->nodes, engine->replicas);
 }
 
-/* `store`: as status.json names it. */
+/* Returns TRUE if the options refer to `store`, which is a store name as status.json reports it. */
 static gboolean is_same_store(const QfsOptions *options, const char *store) {
   g_autofree char *name = qfs_options_store_name(&options->engine);
   return options->is_etcd ? strcmp(store, name) == 0
                           : !options->ephemeral && same_directory(store, name);
 }
 
-/* Do the options ask for something that the mount at `path` may lack? */
+/* Returns TRUE if the options request settings that the existing mount at `path` may not have. */
 static gboolean wants_change(const Flags *flags, const QfsOptions *options, const char *path) {
   if (!options->is_etcd)
     return has_other_options(flags->lists) || wants_other_size(&options->engine);
@@ -353,9 +362,10 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
   return CLI_USAGE;
 }
 
-/* Where a killed daemon's mount is, and no store is named, that mount's store is meant: the default
- * one would look like lost data. Without other options it is mounted as it was. FALSE: it is not
- * known, or not there, or another user's. */
+/* If no store is named and `path` holds the dead mount of a killed daemon, selects the store of
+ * that mount. Mounting the default store there would look like data loss. If no other options
+ * were given, the dead mount's options are reused too. Fails if the dead mount's store is
+ * unknown, is missing, or was mounted by another user. */
 static gboolean adopt_dead_mount(QfsOptions *options, const char *path, gboolean has_options,
                                  GError **error) {
   guint nodes, replicas;

@@ -1,4 +1,5 @@
-/* nodes.c - quorumfs nodes: the table of nodes, and taking one down or up. */
+/* nodes.c - the `quorumfs nodes` command, which lists the nodes or changes the state of one
+ * node. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
 #include "fs/util/shell.h"
@@ -7,7 +8,8 @@
 #include <json-glib/json-glib.h>
 #include <string.h>
 
-/* The part of status.json, or of status, that is about nodes; NULL and *error. */
+/* Extracts the array of nodes from the text of status.json and returns it as newly allocated
+ * JSON. On failure, returns NULL and sets *error. */
 static char *nodes_json(const char *text, GError **error) {
   g_autoptr(JsonParser) parser = json_parser_new();
   if (!json_parser_load_from_data(parser, text, -1, error))
@@ -20,7 +22,8 @@ static char *nodes_json(const char *text, GError **error) {
   return g_strconcat(json, "\n", NULL);
 }
 
-/* The table in `text`, which is cut off behind it. */
+/* Returns the start of the node table within the status text, and truncates `text` after the
+ * table. */
 static const char *table_of(char *text) {
   char *table = g_str_has_prefix(text, "node ") ? text : strstr(text, "\nnode ");
   if (table == NULL)
@@ -42,7 +45,8 @@ static int print_nodes(const char *root, gboolean json) {
   return cli_print(json ? nodes : table_of(text)) ? CLI_OK : CLI_FAILED;
 }
 
-/* Why a node does not open, as its state tells; NULL: it does not. */
+/* Returns the failure reason from a node's state file, newly allocated, or NULL if the node has
+ * not failed. */
 static char *read_failure(const char *root, const char *state_name) {
   g_autofree char *state = cli_read_control(root, state_name, NULL);
   return state != NULL && g_str_has_prefix(state, "failed: ")
@@ -50,7 +54,7 @@ static char *read_failure(const char *root, const char *state_name) {
              : NULL;
 }
 
-/* With --json: what became of it. */
+/* Prints the node's resulting state as JSON. */
 static int print_state(const char *root, const char *name, guint64 number) {
   g_autofree char *state = cli_read_control(root, name, NULL);
   g_autofree char *word =
@@ -79,10 +83,10 @@ static int set_state(const char *root, const char *node, const char *state, gboo
   }
   if (error == 0)
     return json ? print_state(root, name, number) : CLI_OK;
-  /* Why it was refused is the daemon's latest warning. */
+  /* The daemon's most recent warning explains why it refused the command. */
   g_autofree char *fault =
       error == EBUSY || error == EINVAL ? cli_read_control(root, "last-error", NULL) : NULL;
-  /* after its time and level */
+  /* Skip the time and the log level at the start of the warning. */
   const char *said = fault != NULL ? strstr(g_strchomp(fault), ": ") : NULL;
   if (said != NULL && g_str_has_prefix(said + 2, "node ")) {
     cli_fail(cli_code(error), "nodes: %s", said + 2);

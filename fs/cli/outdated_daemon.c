@@ -1,4 +1,5 @@
-/* outdated_daemon.c - does a daemon still run the program that was there before an upgrade? */
+/* outdated_daemon.c - warns if a daemon is still running the program version from before an
+ * upgrade. */
 #include "fs/cli/cli.h"
 #include "fs/util/build_id.h"
 #include "fs/util/shell.h"

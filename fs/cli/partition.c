@@ -1,4 +1,5 @@
-/* partition.c - quorumfs partition: prints, makes and heals one. */
+/* partition.c - the `quorumfs partition` command, which shows, creates or heals a simulated
+ * network partition. */
 #include "cluster/replicas/protocol/link_faults.h"
 #include "fs/cli/cli.h"
 

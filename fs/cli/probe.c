@@ -1,8 +1,9 @@
-/* probe.c - does the daemon of a mount answer? Asked before a command that is there to help
- * touches the mount.
+/* probe.c - checks whether the daemon of a mount responds. Diagnostic commands do this before
+ * they access the mount.
  *
- * A call that a daemon has taken and does not answer cannot be interrupted, not even by kill -9. So
- * a child makes the call, and the command itself goes on when the child is late.
+ * A system call that the daemon has received but does not answer cannot be interrupted, not even
+ * by kill -9. A child process therefore makes the call, and the command continues if the child
+ * takes too long.
  */
 #include "fs/cli/cli.h"
 #include "fs/daemon/remount.h"
@@ -34,7 +35,7 @@ QfsMount *cli_mount_of(const char *path) {
   return best != NULL ? qfs_mounts_find(best) : NULL;
 }
 
-/* 0: not known, or gone. */
+/* Returns the PID of the mount's daemon, or 0 if it is unknown or has exited. */
 static int daemon_of(const QfsMount *mount) {
   const int pid = qfs_remount_daemon(mount);
   return pid > 0 && kill(pid, 0) == 0 ? pid : 0;
@@ -73,23 +74,26 @@ static void tell(const char *command, const char *path) {
 CliAnswer cli_ask(const char *path) {
   const pid_t child = fork();
   if (child == 0) {
-    close_range(0, ~0u, 0); /* it may outlive the command, whose output somebody reads to its end */
+    /* The child may outlive the command, so it must not hold the command's output pipe open. */
+    close_range(0, ~0u, 0);
     struct stat st;
-    struct statfs fs; /* the kernel may answer the first by itself, never the second */
+    /* The kernel may answer stat(2) from its cache, but statfs(2) always goes to the daemon. */
+    struct statfs fs;
     _exit(stat(path, &st) == 0 && statfs(path, &fs) == 0 ? 0 : 1);
   }
   if (child < 0)
-    return CLI_ANSWERS; /* the command will see for itself */
+    return CLI_ANSWERS; /* Without a probe, let the command try the mount directly. */
   const int pidfd = (int)syscall(SYS_pidfd_open, child, 0);
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   gboolean is_late = pidfd >= 0;
-  /* where the machine stands still, that is one look */
+  /* Count short polls instead of elapsed time, so that a pause of the whole machine uses up only
+   * one poll. */
   for (int looks = ANSWER_MS / LOOK_MS; is_late && looks > 0; looks--)
     is_late = poll(&poll_fd, 1, LOOK_MS) == 0;
   if (pidfd >= 0)
     close(pidfd);
   if (is_late) {
-    kill(child, SIGKILL); /* it may live until the daemon ends */
+    kill(child, SIGKILL); /* The child may remain blocked until the daemon exits. */
     return CLI_SILENT;
   }
   int status = 0;

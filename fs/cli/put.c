@@ -1,4 +1,4 @@
-/* put.c - quorumfs put. */
+/* put.c - the `quorumfs put` command, which stores a value. */
 #include "fs/cli/cli.h"
 
 #include <string.h>

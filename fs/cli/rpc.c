@@ -1,4 +1,5 @@
-/* rpc.c - the command line's side of .quorumfs/rpc (control.h). */
+/* rpc.c - the client side of .quorumfs/rpc, used by `quorumfs put` and `quorumfs delete`.
+ * control.h describes the protocol. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
 #include "fs/daemon/mountpoint.h"
@@ -25,7 +26,8 @@ static int failed_in_store(const char *path, int error) {
   return failed(path, error, cli_explain(path, error));
 }
 
-/* Of the request itself, as the daemon takes it. */
+/* Reports an error that the daemon returned while the request was being written. EPERM means
+ * that the timestamp is too high for an unprivileged user. */
 static int refused(const char *path, int error) {
   if (error != EPERM)
     return failed_in_store(path, error);
@@ -46,7 +48,8 @@ static gboolean write_all(int fd, const char *data, gsize len) {
   return TRUE;
 }
 
-/* All of standard input goes to `to`; CLI_OK or an exit status after an error was printed. */
+/* Copies all of standard input to the descriptor `to`. Returns CLI_OK, or another exit status
+ * after printing an error. */
 static int copy_value(const char *path, int to) {
   g_autofree char *buffer = g_malloc(PIECE_BYTES);
   for (;;) {
@@ -64,8 +67,8 @@ static int copy_value(const char *path, int to) {
   }
 }
 
-/* The timestamp: of the version that is stored now. A string, as it may be above what JSON's
- * numbers hold. */
+/* Prints the outcome of a change. `timestamp` belongs to the version that is now stored. In JSON
+ * it is a string, because it can exceed the range of JSON numbers. */
 static int print_outcome(const char *outcome, const char *timestamp, const CliChange *change) {
   if (change->quiet)
     return CLI_OK;
@@ -78,7 +81,8 @@ static int print_outcome(const char *outcome, const char *timestamp, const CliCh
   return cli_print(line) ? CLI_OK : CLI_FAILED;
 }
 
-/* With --quiet the exit status alone tells: that others are quicker is no error. */
+/* Reports a failed --if-timestamp condition. With --quiet only the exit status reports it,
+ * because losing a race to another writer is not an error. */
 static int tell_conflict(const CliChange *change, const char *stored) {
   const char *path = change->path;
   if (change->quiet)
@@ -145,14 +149,16 @@ static char *make_header(const CliChange *change, const char *key) {
              : g_strdup_printf("put %s %o %s\n", timestamp, mask, escaped);
 }
 
-/* Through the mount: so the directories above get what mkdir(1) gives them, and the kernel knows
- * them (watchers.h). */
+/* Looks up the key's parent directories, and creates them if `makes` is set. This is done
+ * through the mount, so that new directories get the attributes that mkdir(1) would give them
+ * and the kernel knows them, as the event filter in watchers.h requires. */
 static gboolean look_up_parents(const char *root, const char *key, gboolean makes) {
   g_autofree char *path = g_build_filename(root, key, NULL), *parent = g_path_get_dirname(path);
   return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;
 }
 
-/* Asked before any directory is made. */
+/* Returns TRUE if a component of `key` is too long. This is checked before any directory is
+ * created. */
 static gboolean has_too_long_name(const char *key) {
   g_auto(GStrv) names = g_strsplit(key, "/", -1);
   for (char **name = names; *name != NULL; name++)
@@ -171,7 +177,8 @@ int cli_rpc(const CliChange *change) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key does not end in '/'", path);
     return CLI_FAILED;
   }
-  /* The file that '>' would write to, or the name that rm(1) would remove. */
+  /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
+   * itself, as rm(1) does. */
   if (!cli_find_target(path, FALSE, !change->deletes, &root, &key) || cli_is_reserved(path, key))
     return CLI_FAILED;
   if (has_too_long_name(key))

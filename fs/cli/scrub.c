@@ -1,11 +1,11 @@
-/* scrub.c - quorumfs scrub and quorumfs repair: looks for damage and differences, and waits for
- * the end. */
+/* scrub.c - the `quorumfs scrub` and `quorumfs repair` commands, which make the daemon search
+ * the replicas for corruption and differences, and wait for the result. */
 #include "fs/cli/cli.h"
 #include "fs/util/shell.h"
 
 #define NAMES_TOLD 3
 
-/* "big, a/b, c and 2 more" */
+/* Describes the files that have no intact copy, for example as "in big, a/b, c and 2 more". */
 static char *lost_text(JsonObject *status) {
   const gint64 all = cli_number(status, "lost_files");
   if (all == 0 && cli_number(status, "scrub_last_lost") > 0)

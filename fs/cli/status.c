@@ -1,4 +1,5 @@
-/* status.c - quorumfs status. */
+/* status.c - the `quorumfs status` command, and the choice of a mount for commands that are
+ * given no path. */
 #include "fs/cli/cli.h"
 #include "fs/control/status/verdict.h"
 #include "fs/daemon/ephemeral.h"
@@ -12,7 +13,7 @@ static const char *path_of(GPtrArray *mounts, guint i) {
   return ((const QfsMount *)g_ptr_array_index(mounts, i))->path;
 }
 
-/* The innermost mount that the working directory is in; NULL: none. */
+/* Returns the innermost mount that contains the working directory, or NULL if there is none. */
 static char *mount_around(GPtrArray *mounts) {
   g_autofree char *here = g_get_current_dir();
   const char *best = NULL;
@@ -26,20 +27,20 @@ static char *mount_around(GPtrArray *mounts) {
   return g_strdup(best);
 }
 
-/* Another user's store tells nothing about the caller's; a dead mount is the very thing that is to
- * be told. */
+/* Removes other users' mounts from `mounts`, unless the caller is root. Dead mounts are kept,
+ * because they are exactly what the user needs to hear about. */
 static void keep_own(GPtrArray *mounts) {
   g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
   for (guint i = mounts->len; i-- > 0;) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     const gboolean is_own = geteuid() == 0 || mount->uid == geteuid();
-    /* or it lies below another one */
+    /* Also drop a mount that is hidden by a later mount on the same path. */
     if (!is_own || !g_hash_table_add(seen, g_strdup(mount->path)))
       g_ptr_array_remove_index(mounts, i);
   }
 }
 
-/* $QUORUMFS, if a store is mounted there; NULL: none is. */
+/* Returns the path in $QUORUMFS if a store is mounted there, and otherwise NULL. */
 static char *mount_of_command(GPtrArray *mounts) {
   const char *path = g_getenv("QUORUMFS");
   g_autofree char *absolute =
@@ -50,7 +51,8 @@ static char *mount_of_command(GPtrArray *mounts) {
   return NULL;
 }
 
-/* Those of other commands, which go when these end, count only if there are no others. */
+/* Removes the temporary mounts that belong to other commands from `mounts`, unless they are the
+ * only mounts. */
 static void drop_temporary(GPtrArray *mounts) {
   guint lasting = 0;
   for (guint i = 0; i < mounts->len; i++)
@@ -93,7 +95,8 @@ char *cli_choose_mount(const char *command) {
   return NULL;
 }
 
-/* Monitoring reads the exit status, so it tells the store's health: 0 to 2 are ControlHealth. */
+/* Exit status when the store's health cannot be determined. The statuses 0 to 2 are the values
+ * of ControlHealth, for use by monitoring. */
 #define CANNOT_TELL 3
 
 static int exit_status(const char *text, gboolean json) {
@@ -109,7 +112,8 @@ static int exit_status(const char *text, gboolean json) {
   return CANNOT_TELL;
 }
 
-/* On a terminal that is too low the verdict has scrolled away. */
+/* Prints the health verdict again if the status text is taller than the terminal, so that the
+ * verdict has scrolled out of view. */
 static void repeat_verdict(const char *text) {
   struct winsize size;
   const char *end = strstr(text, "\n\n");

@@ -1,5 +1,5 @@
-/* umount.c - quorumfs umount: unmounts, and returns when the daemon has closed the store, so
- * that the next mount of the same store does not find it locked. */
+/* umount.c - the `quorumfs umount` command. It unmounts a store and waits until the daemon has
+ * closed it, so that the next mount does not find the store locked. */
 #include "fs/cli/cli.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/mount_users.h"
@@ -23,15 +23,16 @@
 #define BUSY_PATIENCE_US (100 * 1000)
 #define WATCHERS_PATIENCE_US (10 * G_USEC_PER_SEC)
 
-/* A descriptor that becomes readable when the process ends; -1: it has ended, or is not visible
- * here. */
+/* Returns a descriptor that becomes readable when process `pid` exits. Returns -1 if the process
+ * has already exited or is not visible in this namespace. */
 static int watch_process(int pid) {
   if (pid <= 0)
     return -1;
   return (int)syscall(SYS_pidfd_open, pid, 0);
 }
 
-/* FALSE: an error was printed. */
+/* Waits for the daemon to exit. If it is still closing the store after EXIT_WAIT_MS, prints an
+ * error and returns FALSE. */
 static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   struct pollfd poll_fd = {.fd = pidfd, .events = POLLIN};
   const gint64 until_us = g_get_monotonic_time() + (gint64)EXIT_WAIT_MS * 1000;
@@ -39,7 +40,8 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   while (result != 1 && g_get_monotonic_time() < until_us && !qfs_process_is_dying(pid))
     result = poll(&poll_fd, 1, LOOK_MS);
   if (result != 1)
-    result = poll(&poll_fd, 1, LOOK_MS); /* mostly its other threads end in this moment */
+    /* The remaining threads of a dying daemon usually exit during this last poll. */
+    result = poll(&poll_fd, 1, LOOK_MS);
   if (result != 1 && qfs_process_is_dying(pid)) {
     cli_error("%s: unmounted, and the store is closed but for a node whose disk does not answer: "
               "process %d ends when it does",
@@ -51,8 +53,9 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
   return result == 1;
 }
 
-/* Whoever just looks at the mount, such as df(1), holds it busy for a moment. If then only
- * 'quorumfs watch' does, that ends. */
+/* Unmounts, retrying briefly while the mount is busy, because programs such as df(1) hold it for
+ * a short time. If only `quorumfs watch` processes still use the mount after that, they are
+ * asked to exit. */
 static gboolean unmount_patiently(const QfsMount *mount, gboolean lazy, GError **error) {
   const char *path = mount->path;
   gint64 until_us = g_get_monotonic_time() + BUSY_PATIENCE_US;
@@ -89,15 +92,17 @@ static void tell_users(const QfsMount *mount) {
             users != NULL ? users : "a process that this user may not see", program, path);
 }
 
-/* The daemon serves as long as any mount namespace has the mount. All mounts of etcd have one
- * source, so what is found may be a new one with the same device number. Then the daemon ends. */
+/* Prints an error and returns TRUE if another mount namespace still has the mount, which keeps
+ * the daemon running. All etcd mounts have the same source, so a match may be a new mount that
+ * reused the device number. That case is recognized by the daemon exiting. */
 static gboolean tell_elsewhere(const QfsMount *mount, int pidfd, int daemon_pid) {
   g_autofree char *there = NULL;
   int pid = qfs_mount_elsewhere(mount->minor, mount->source, &there);
   struct pollfd daemon = {.fd = pidfd, .events = POLLIN};
   if (pid == 0 || (qfs_mount_is_etcd(mount) && poll(&daemon, 1, ETCD_ENDS_MS) > 0))
     return FALSE;
-  /* Nobody is to write to the bare mountpoint. Its removal detaches what others have there. */
+  /* Remove the mount point if it is marked for removal, so that nothing is written to the
+   * underlying directory. Removing it also detaches the mounts on it in other namespaces. */
   qfs_mountpoint_remove_marked(mount->path);
   g_clear_pointer(&there, g_free);
   if ((pid = qfs_mount_elsewhere(mount->minor, mount->source, &there)) == 0)
@@ -109,8 +114,9 @@ static gboolean tell_elsewhere(const QfsMount *mount, int pidfd, int daemon_pid)
   return TRUE;
 }
 
-/* A plain mount would take the default store. What a killed daemon left of an ephemeral one is
- * removed by the next. */
+/* Returns TRUE if mounting this store again requires naming it, because a plain mount would
+ * select the default store. Ephemeral stores are excluded; what a killed daemon left of one is
+ * removed when the next is created. */
 static gboolean must_be_named(const QfsMount *mount) {
   if (qfs_mount_is_etcd(mount))
     return !qfs_temporary_has(mount->path);
@@ -134,13 +140,15 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   if (!answers && !lazy)
     return CLI_FAILED;
   const gboolean stale = answers && qfs_mountpoint_is_dead(path);
-  /* The kernel would detach the mount, and the overlay would keep the daemon at work. */
+  /* Refuse to unmount below an overlay. The kernel would detach the mount, but the overlay would
+   * keep the daemon running. */
   g_autoptr(QfsMount) overlay = lazy || stale ? NULL : qfs_mounts_find_overlay(mount);
   if (overlay != NULL) {
     cli_error("%s: the overlay at %s has a layer in it; unmount that first", path, overlay->path);
     return CLI_FAILED;
   }
-  g_autofree char *options = qfs_remount_options(mount); /* of etcd they go with the mount */
+  /* Read the saved options now, because those of an etcd mount are deleted at unmount. */
+  g_autofree char *options = qfs_remount_options(mount);
   int pid = 0;
   if (answers && !stale)
     cli_read_daemon(path, &pid, NULL);
@@ -168,11 +176,12 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
   return status;
 }
 
-/* This command may have been started in the mount, and would keep it in use by that alone. */
+/* Moves the working directory and standard input away from the mount. If this command was
+ * started inside the mount, they alone would keep it busy. */
 static void leave_mount(void) {
   const int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
   if (chdir("/") != 0 || nothing < 0)
-    return; /* it is told who uses the mount */
+    return; /* If the mount stays busy, the error message will name this process. */
   dup2(nothing, STDIN_FILENO);
   close(nothing);
 }

@@ -1,5 +1,5 @@
-/* watch.c - quorumfs watch: prints changes as they are acknowledged, from .quorumfs/events
- * (events.h). */
+/* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
+ * changes as they are acknowledged. */
 #include "fs/cli/cli.h"
 #include "fs/control/events.h"
 #include "fs/daemon/mount_users.h"
@@ -15,9 +15,9 @@
 #define READ_BYTES 65536
 
 typedef struct {
-  char *key; /* what is watched; "": everything */
+  char *key; /* Watched path relative to the mount point; "" watches everything. */
   gboolean json;
-  guint64 left; /* changes still to be printed */
+  guint64 left; /* Number of changes to print before exiting. */
   GString *out;
 } Watch;
 
@@ -54,7 +54,8 @@ static gboolean is_below(const char *key, const char *dir) {
   return len == 0 || (strncmp(key, dir, len) == 0 && (key[len] == '/' || key[len] == '\0'));
 }
 
-/* Does it concern what is watched: itself, something below, or a directory above that moved? */
+/* Returns TRUE if the event affects the watched path: the path itself, something below it, or an
+ * ancestor directory that was renamed. A notice about lost events always matches. */
 static gboolean concerns(const Watch *watch, const Line *line) {
   if (strcmp(line->kind, "lost") == 0 || is_below(line->key, watch->key))
     return TRUE;
@@ -68,8 +69,9 @@ static void add_member(GString *object, const char *name, const char *text) {
   cli_json_append(object, text, strlen(text));
 }
 
-/* JSON is Unicode and keys are bytes: what is none is replaced, and told percent-encoded beside
- * it. */
+/* Adds a key as a JSON member. Keys are arbitrary bytes but JSON is Unicode, so invalid
+ * sequences are replaced, and the exact key is then added percent-encoded as the member
+ * NAME_uri. */
 static void add_key(GString *object, const char *name, const char *key) {
   g_autofree char *text = g_utf8_make_valid(key, -1);
   add_member(object, name, text);
@@ -103,12 +105,12 @@ static void take_line(Watch *watch, const char *text) {
   line_clear(&line);
 }
 
-/* Prints the whole lines in `text` and leaves the rest there. */
+/* Prints the complete lines in `text` and removes them, leaving any partial last line. */
 static gboolean take_lines(Watch *watch, GString *text) {
   char *from = text->str, *end;
   while ((end = strchr(from, '\n')) != NULL) {
     *end = '\0';
-    if (*from != '\0') /* else it ends a line that was lost */
+    if (*from != '\0') /* An empty line only terminates a line that was lost. */
       take_line(watch, from);
     from = end + 1;
   }
@@ -118,8 +120,8 @@ static gboolean take_lines(Watch *watch, GString *text) {
   return printed;
 }
 
-/* 'quorumfs umount' asks for the end. The signal is let through only while there is nothing to
- * print. */
+/* Set when `quorumfs umount` signals this process to exit. The signal is unblocked only while
+ * there is nothing to print. */
 static volatile sig_atomic_t is_unmounting;
 
 static void note_unmount(int number) {
@@ -135,8 +137,8 @@ static void heed_unmount(void) {
   sigaction(QFS_WATCH_END, &action, NULL);
 }
 
-/* Until there are changes, or the store is to be unmounted. FALSE: nobody reads what is printed any
- * more. */
+/* Blocks until there are new events or the store is about to be unmounted. Returns FALSE if the
+ * reader of standard output has gone. */
 static gboolean wait_for_changes(int fd) {
   struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = STDOUT_FILENO}};
   sigset_t none;
@@ -212,8 +214,8 @@ int cli_watch(int argc, char **argv) {
   g_autofree char *path = g_build_filename(root, ".quorumfs", "events", NULL);
   heed_unmount();
   int fd = open(path, O_RDONLY | O_CLOEXEC);
-  /* To other users than the one who mounted the store it tells only what happens from now on, and
-   * ends where they are. */
+  /* Skip the existing events. For an unprivileged user the seek fails with ESPIPE, which is
+   * harmless because that user's stream starts with the next event anyway. */
   if (fd < 0 || (lseek(fd, 0, SEEK_END) < 0 && errno != ESPIPE)) {
     cli_fail(cli_code(errno), "watch: %s",
              errno == EBUSY ? "too many others watch the store" : g_strerror(errno));

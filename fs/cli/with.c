@@ -1,8 +1,10 @@
-/* with.c - quorumfs with: runs a command that has a store of its own, for tests.
+/* with.c - the `quorumfs with` command, which runs another command with a temporary store,
+ * mainly for tests.
  *
- * Three processes: this one, the daemon and the command. Whichever is killed, the others learn of
- * it: the kernel signals both children when this process dies, and the next temporary store removes
- * what nobody was left to remove (fs/daemon/ephemeral.h).
+ * Three processes are involved: this one, the daemon and the command. If any of them is killed,
+ * the others notice. In particular, the kernel signals both children when this process dies.
+ * Anything that is still left behind is removed when the next temporary store is created
+ * (fs/daemon/ephemeral.h).
  */
 #include "fs/cli/cli.h"
 #include "fs/daemon/daemonize.h"
@@ -20,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* As env(1), timeout(1) and others have it. */
+/* These exit statuses follow the convention of env(1) and timeout(1). */
 enum { WITH_FAILED = 125, WITH_NOT_EXECUTABLE = 126, WITH_NOT_FOUND = 127, WITH_SIGNAL = 128 };
 
 static volatile pid_t command_pid;
@@ -41,7 +43,7 @@ static int run_command(char **command, const char *path) {
   static const int passed_on[] = {SIGTERM, SIGHUP, SIGUSR1, SIGUSR2};
   const pid_t parent = getpid();
   g_setenv("QUORUMFS", path, TRUE);
-  sigset_t all, before; /* signals wait until they can be passed on */
+  sigset_t all, before; /* Block signals until they can be forwarded to the command. */
   sigfillset(&all);
   sigprocmask(SIG_SETMASK, &all, &before);
   command_pid = fork();
@@ -59,7 +61,7 @@ static int run_command(char **command, const char *path) {
     cli_error("with: fork: %s", g_strerror(errno));
     return WITH_FAILED;
   }
-  /* Those of the terminal reach the command by themselves. */
+  /* The terminal delivers SIGINT and SIGQUIT to the command directly, so they are not forwarded. */
   signal(SIGINT, SIG_IGN);
   signal(SIGQUIT, SIG_IGN);
   for (gsize i = 0; i < G_N_ELEMENTS(passed_on); i++)
@@ -68,7 +70,8 @@ static int run_command(char **command, const char *path) {
   return wait_for(command_pid);
 }
 
-/* Serves until this process ends it. FALSE: an error was printed. */
+/* Starts a daemon that serves the store until this process stops it. On failure, prints an error
+ * and returns FALSE. */
 static gboolean start_daemon(QfsOptions *options, const char *path, pid_t *out_pid) {
   GError *error = NULL;
   g_autoptr(QfsMountpoint) point = qfs_mountpoint_examine(path, TRUE, &error);
@@ -104,7 +107,7 @@ static int run_with(char **lists, char **command) {
     wait_for(daemon);
   }
   struct stat st;
-  if (lstat(options->temporary, &st) == 0) { /* the daemon was killed */
+  if (lstat(options->temporary, &st) == 0) { /* The daemon was killed before it could clean up. */
     qfs_mountpoint_unmount(path, TRUE, NULL);
     qfs_temporary_remove(options->temporary);
   }

@@ -1,5 +1,5 @@
-/* control.c - the tree below .quorumfs: which files there are, and what opening, reading and
- * writing do. */
+/* control.c - the tree below .quorumfs: which files exist, and the effects of opening, reading
+ * and writing them. */
 #include "fs/control/control_private.h"
 
 #include "fs/control/copy.h"
@@ -38,22 +38,23 @@ typedef enum {
   ENTRY_SCRUB,
   ENTRY_REPAIR,
   ENTRY_EVENTS,
-  ENTRY_PAST, /* only listed here: fs/past */
-  ENTRY_KEYS, /* nodes/I/keys itself */
-  ENTRY_KEY   /* below it */
+  ENTRY_PAST, /* The directories `at` and `snapshots`, which fs/history implements. */
+  ENTRY_KEYS, /* The directory nodes/I/keys. */
+  ENTRY_KEY   /* A path below nodes/I/keys. */
 } Entry;
 
 struct QfsControlFile {
   QfsControl *control;
   Entry entry;
-  guint node; /* ENTRY_STATE, ENTRY_DELAY, ENTRY_DROP, ENTRY_KEY */
+  guint node; /* Node number, for ENTRY_STATE, ENTRY_DELAY, ENTRY_DROP and ENTRY_KEY. */
   gboolean writer;
-  GBytes *text;            /* what reads return; NULL for rpc */
-  ControlRpc *rpc;         /* ENTRY_RPC */
-  ControlCopy *copy;       /* ENTRY_COPY */
-  QfsEventsReader *events; /* ENTRY_EVENTS */
-  QfsWatcher *watcher;     /* ... of another user: `events` is his; else NULL */
-  QfsRecord *record;       /* ENTRY_KEY */
+  GBytes *text;            /* Contents generated at open; NULL unless this is a plain text file. */
+  ControlRpc *rpc;         /* Set for ENTRY_RPC only. */
+  ControlCopy *copy;       /* Set for ENTRY_COPY only. */
+  QfsEventsReader *events; /* Set for ENTRY_EVENTS only. */
+  /* Set if an unprivileged user opened the events file. The watcher then owns `events`. */
+  QfsWatcher *watcher;
+  QfsRecord *record; /* Set for ENTRY_KEY only. */
 };
 
 static void events_wake(gpointer token, gboolean readable, gpointer user_data) {
@@ -65,8 +66,8 @@ static gboolean is_own_key(const char *key) {
   return key != NULL && *key == '/';
 }
 
-/* A file may have tens of thousands of names, and each change of it is one line for each that is
- * told. */
+/* Maximum number of hard links under which one change is reported. Each link produces its own
+ * event line, and a file can have tens of thousands. */
 #define NAMES_TOLD_MAX 100
 
 char *control_path_of(QfsControl *control, const char *key) {
@@ -76,11 +77,13 @@ char *control_path_of(QfsControl *control, const char *key) {
   return path != NULL ? path : control->path(key, control->user_data);
 }
 
-/* The directories above a change: those that it brings along, else those that the kernel knows. */
+/* Context for finding the ancestor directories of a change. Directories that come with the
+ * change are preferred to those that the kernel knows. */
 typedef struct {
   QfsControl *control;
-  const GPtrArray *brought; /* NULL: the store is not shared */
-  GPtrArray *known;         /* keeps those of the kernel whose keys are in use */
+  /* Directories that came with the change; NULL except in a multi-host store. */
+  const GPtrArray *brought;
+  GPtrArray *known; /* Holds references to the directory records whose keys are still in use. */
 } Above;
 
 static QfsRecord *find_above(guint64 number, gpointer data) {
@@ -103,7 +106,8 @@ static const char *key_above(guint64 number, gconstpointer data) {
 static char *path_below(Above above, const char *key) {
   if (above.brought == NULL || key == NULL)
     return control_path_of(above.control, key);
-  char *given = control_rpc_path(above.control, key); /* its directories need not exist */
+  /* Prefer the path that the request gave, because its directories may not exist. */
+  char *given = control_rpc_path(above.control, key);
   if (given != NULL)
     return given;
   g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
@@ -120,7 +124,8 @@ static void tell(QfsControl *control, const QfsChange *change, const char *key,
   qfs_watchers_tell(control->watchers, change, &to, &from, find_above, &above);
 }
 
-/* Of a file with several names: told under those that are known, and the one that was given. */
+/* Reports a change of a hard-linked file under each of its known names, and under the name that
+ * the request used. */
 static void told_by_names(QfsControl *control, const QfsChange *change) {
   g_auto(GStrv) names = control->names != NULL ? control->names(change->record->key, NAMES_TOLD_MAX,
                                                                 control->user_data)
@@ -135,7 +140,7 @@ static void told_by_names(QfsControl *control, const QfsChange *change) {
     tell(control, change, given, NULL);
 }
 
-/* A further name: told with a former one. */
+/* Reports a new hard link, using one of the file's existing names as the link's source. */
 static void told_of_link(QfsControl *control, const QfsChange *change) {
   g_auto(GStrv) names =
       control->names != NULL ? control->names(change->former_key, 1, control->user_data) : NULL;
@@ -251,7 +256,8 @@ const char *qfs_control_explain(int error) {
   }
 }
 
-/* "3" or "3/state" below nodes/; numbers only as they are listed: no sign, no leading zero. */
+/* Parses a path below nodes/, such as "3" or "3/state". The node number must be written as it is
+ * listed, without a sign or leading zeros. */
 static Entry parse_node(QfsControl *control, const char *rest, guint *out_node) {
   gsize digits = strspn(rest, "0123456789");
   g_autofree char *number = g_strndup(rest, digits);
@@ -273,7 +279,7 @@ static Entry parse_node(QfsControl *control, const char *rest, guint *out_node) 
   return strcmp(rest + digits, "/state") == 0 ? ENTRY_STATE : ENTRY_NONE;
 }
 
-/* FALSE: the file is not about injected faults. */
+/* Returns TRUE if `entry` is a fault injection file, and stores the kind of fault in *out_fault. */
 static gboolean is_fault(Entry entry, ControlFault *out_fault) {
   *out_fault = entry == ENTRY_DELAY  ? CONTROL_DELAY
                : entry == ENTRY_DROP ? CONTROL_DROP
@@ -317,7 +323,9 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_KEY:
     return 0;
   case ENTRY_PAST:
-  case ENTRY_KEYS: /* directories that hide what is below them may be at other nodes */
+  /* Private to the owner, because the directories that protect a file may be stored on other
+   * nodes. */
+  case ENTRY_KEYS:
     return S_IFDIR | 0500;
   case ENTRY_ROOT:
   case ENTRY_NODES:
@@ -327,7 +335,8 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_METRICS:
   case ENTRY_EVENTS:
     return S_IFREG | 0444;
-  case ENTRY_LAST_ERROR: /* they tell names that directories may hide */
+  /* The log and the last error can reveal names that directory permissions hide. */
+  case ENTRY_LAST_ERROR:
   case ENTRY_LOG:
     return S_IFREG | 0400;
   case ENTRY_STATUS:
@@ -375,7 +384,8 @@ char **qfs_control_list(QfsControl *control, const char *path) {
   }
 }
 
-/* Directories may hide the names of damaged files, and why a node failed may name a key. */
+/* Removes file names from a status that an unprivileged user will see. Directory permissions may
+ * hide the names of corrupt files, and the reason for a node's failure may contain a key. */
 static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
   if (status->shared != NULL)
@@ -389,7 +399,8 @@ static void hide_names(QfsEngineStatus *status) {
   }
 }
 
-/* A shared store has no nodes, so nodes/ is empty. */
+/* Returns FALSE for the control files that do not apply to a multi-host store. Entries below
+ * nodes/ need no check, because such a store has no nodes. */
 static gboolean applies(QfsControl *control, Entry entry) {
   return !qfs_engine_is_shared(control->engine) ||
          (entry != ENTRY_SCRUB && entry != ENTRY_REPAIR && entry != ENTRY_PARTITION);
@@ -435,7 +446,7 @@ static char *make_text(QfsControl *control, Entry entry, guint node, gboolean tr
   return text;
 }
 
-/* A value below nodes/I/keys. */
+/* Opens a regular file below nodes/I/keys. */
 static QfsControlFile *open_key(QfsControl *control, const char *path, gboolean writer,
                                 int *out_errno) {
   guint node;
@@ -601,7 +612,8 @@ static void state_written(QfsRequest *request, gpointer user_data) {
   g_free(write);
 }
 
-/* The word in `data`; NULL: there is none, or more than that. */
+/* Returns the command in `data` with surrounding whitespace removed, newly allocated. Returns
+ * NULL if `data` is empty or too long. */
 static char *parse_word(GBytes *data) {
   gsize len;
   const char *bytes = g_bytes_get_data(data, &len);
@@ -636,7 +648,7 @@ static void history_ended(QfsRequest *request, gpointer user_data) {
   state_written(request, user_data);
 }
 
-/* gc, scrub, repair. */
+/* Handles a write to the `gc`, `scrub` or `repair` file by starting that job. */
 static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done,
                     gpointer user_data) {
   g_autofree char *word = parse_word(data);
@@ -663,7 +675,8 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   qfs_engine_submit(file->control->engine, request);
 }
 
-/* status: the user knows what was lost. */
+/* Handles writing "seen" to the `status` file, by which the user acknowledges a warning about
+ * possible data loss. */
 static int forget_loss(QfsControl *control, GBytes *data) {
   g_autofree char *word = parse_word(data);
   g_autoptr(GError) error = NULL;

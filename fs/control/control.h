@@ -1,40 +1,49 @@
-/* control.h - the files below .quorumfs: what they say when read and do when written.
+/* control.h - the virtual files below .quorumfs: their contents, and the commands that can be
+ * written to them.
  *
- * Owns: the virtual tree (names, modes, contents, commands) and the request protocol of `rpc`,
- * which the command line's put and delete use. Leaves to others: inodes, handles and FUSE replies
- * (fs/ops/control.c), the command line's side (cli_*.c).
+ * This module defines the virtual tree (names, modes, contents and commands) and the protocol of
+ * the `rpc` file, which `quorumfs put` and `quorumfs delete` use. Inodes, handles and FUSE
+ * replies are handled in fs/ops/control.c, and the client side is in fs/cli.
  *
- * Paths are relative to .quorumfs, without leading '/': "" is the directory itself, "status",
- * "nodes", "nodes/1", "nodes/1/state". The tree never depends on a node being up and touches no
- * replica, except below nodes/I/keys: that is the tree as node I alone holds it, read-only, and all
- * about it fails with EHOSTDOWN while node I is closed. Modes and names there are for others to ask
- * for (qfs_control_key_lookup).
+ * Paths are relative to .quorumfs and have no leading '/'. Examples are "" (the directory
+ * itself), "status", "nodes", "nodes/1" and "nodes/1/state". The tree works even when no node is
+ * up, and it reads no replica. The exception is nodes/I/keys, a read-only view of the files as
+ * node I alone stores them. Every access to that view fails with EHOSTDOWN while node I is
+ * closed. Its modes and names come from qfs_control_key_lookup and qfs_control_key_list.
  *
- * `rpc` is for quorumfs's own commands, and for all users: they may do by it what fs/inode/access.h says.
- * One open handle is one request. Its first line is
+ * The `rpc` file is meant for quorumfs's own commands. Every user may open it, and the
+ * permission rules of fs/inode/access.h apply. Each open handle carries one request, whose first
+ * line is one of:
  *
  *     put TIMESTAMP|- UMASK KEY
- *     put-if STORED TIMESTAMP|- UMASK KEY   only if the stored timestamp is STORED; 0: absent
+ *     put-if STORED TIMESTAMP|- UMASK KEY
  *     delete TIMESTAMP|- KEY
  *     delete-if STORED TIMESTAMP|- KEY
  *
- * (`-`: the store's clock; UMASK is octal; KEY as g_uri_escape_bytes escapes it). All further bytes
- * written are the value, streamed into a staged object when it is large. The first read carries it
- * out and returns one line: "applied TIMESTAMP", "superseded TIMESTAMP", "conflict TIMESTAMP" (the
- * stored one, which is not STORED; 0: there is none) or "error ERRNO MESSAGE". A close without a
- * read drops everything.
- * A key that is created gets the owner, mode and access lists that open(2) would give it.
+ * A timestamp of `-` selects the store's clock. The -if forms apply only if the stored timestamp
+ * equals STORED, where 0 means that the key is absent. UMASK is octal, and KEY is escaped by
+ * g_uri_escape_bytes. All further bytes written are the value; a large value is streamed into a
+ * staged object.
  *
- * `copy` is for `quorumfs copy`: copy.h.
+ * The first read executes the request and returns one line: "applied TIMESTAMP", "superseded
+ * TIMESTAMP", "conflict TIMESTAMP" or "error ERRNO MESSAGE". A conflict reports the stored
+ * timestamp, or 0 if the key is absent. Closing the handle without a read discards the request.
+ * A newly created key gets the owner, mode and ACLs that open(2) would give it.
  *
- * `events` tells acknowledged changes: events.h; to other users than the one who mounted the store,
- * and root, those that they may see: watchers.h. All other names are for these two: `log`,
- * `last-error`, the busiest keys and why a node failed. What is told has no control characters but
- * line ends and tabs (printable.h).
+ * The `copy` file serves `quorumfs copy`; see copy.h.
  *
- * Threading: any thread; a QfsControlFile is used by one request at a time only if its opener does
- * so, hence it has its own lock. `done` callbacks run once, by any thread, perhaps before the call
- * returns.
+ * The `events` file reports acknowledged changes; see events.h. Root and the user who mounted
+ * the store see all changes, and other users see only those that their permissions allow
+ * (watchers.h). Everything else that can reveal file names is restricted to root and the
+ * mounting user: `log`, `last-error`, the hot keys, and the detailed reason for a node's
+ * failure. The generated text contains no control characters except newlines and tabs
+ * (printable.h).
+ *
+ * Errors: failures are reported as errno values.
+ *
+ * Threading: any thread may call these functions. A process can issue concurrent requests on one
+ * open handle; on `rpc` and `copy`, the overlapping request fails with EBUSY. Each `done`
+ * callback runs exactly once, on any thread, possibly before the call returns.
  */
 #pragma once
 
@@ -51,92 +60,114 @@ G_BEGIN_DECLS
 typedef struct QfsControl QfsControl;
 typedef struct QfsControlFile QfsControlFile;
 
-/* A put or delete through rpc has changed `key`, or may have, by `request`. */
+/* Callback invoked when `request`, sent through the `rpc` or `copy` file, has changed `key` or
+ * may have changed it. */
 typedef void (*QfsControlChanged)(const char *key, const QfsRequest *request, gpointer user_data);
-/* `mountpoint` stands in the commands that `status` recommends; copied. `changed` is called (any
- * thread, no locks) after the change was acknowledged and before its answer is given: the kernel's
- * caches must forget the key. */
+/* Creates the control tree of `engine`. `mountpoint` is copied and appears in the commands that
+ * `status` recommends. `changed` must invalidate the key in the kernel's caches. It is called on
+ * any thread, with no locks held, after a change was acknowledged and before the client gets the
+ * response. */
 QfsControl *qfs_control_new(QfsEngine *engine, const char *mountpoint, QfsControlChanged changed,
                             gpointer user_data);
-/* After all files were closed. */
+/* Frees the control tree. All control files must have been closed. Accepts NULL. */
 void qfs_control_free(QfsControl *control);
-/* What becomes of the tokens of qfs_control_poll: see QfsEventsWake. Before the first poll. */
+/* Sets the callback that returns the tokens passed to qfs_control_poll; see QfsEventsWake. Call
+ * this before the first poll. */
 void qfs_control_on_wake(QfsControl *control,
                          void (*wake)(gpointer token, gboolean readable, gpointer user_data));
 
-/* Who knows which names lead to a file with several names, by its own key: NULL-terminated, newly
- * allocated. Before the first change. */
+/* Sets the callback that lists the known names of a hard-linked file. The callback receives the
+ * file's internal key and returns at most `max` names in a newly allocated, NULL-terminated
+ * array. Call this before the first change. */
 void qfs_control_on_names(QfsControl *control,
                           char **(*names)(const char *key, guint max, gpointer user_data));
-/* Who knows the path of a key, newly allocated, and directories by their numbers: their records,
- * referenced, or NULL. Before the first change. */
+/* Sets two lookup callbacks. `path` returns the newly allocated path of a key. `directory`
+ * returns a new reference to the record of the directory with the given number, or NULL if it is
+ * unknown. Call this before the first change. */
 void qfs_control_on_paths(QfsControl *control, char *(*path)(const char *key, gpointer user_data),
                           QfsRecord *(*directory)(guint64 number, gpointer user_data));
 
-/* Where the metrics are served, too: told by `status` and `status.json`. Copied; NULL: nowhere.
- * Before the first request. */
+/* Sets the HTTP URL of the metrics that `status` and `status.json` show. The string is copied;
+ * NULL means that metrics are not served over HTTP. Call this before the first request. */
 void qfs_control_set_metrics_url(QfsControl *control, const char *url);
-/* How many queues of io_uring bring the kernel's requests. 0: /dev/fuse does, and *out_why may be a
- * constant phrase. */
+/* Callback that returns the number of io_uring queues that deliver the kernel's requests. It
+ * returns 0 if /dev/fuse is used instead, and may then set *out_why to a static string with the
+ * reason. */
 typedef guint (*QfsControlTransport)(gpointer user_data, const char **out_why);
+/* Sets the callback from which `status` learns how the kernel's requests are delivered. */
 void qfs_control_on_transport(QfsControl *control, QfsControlTransport transport);
-/* What `metrics` says, newly allocated. */
+/* Returns the contents of the `metrics` file, newly allocated. */
 char *qfs_control_metrics(QfsControl *control);
 
-/* The kernel sent a request of this sort (FUSE's opcode): `metrics` counts them. Any thread. */
+/* Counts one kernel request with the given FUSE opcode in the metrics. Any thread may call this. */
 void qfs_control_count_request(QfsControl *control, guint opcode);
 
-/* What was answered, and for which keys: told by `status.json` and `metrics`, counted by who
- * answers. Any thread. */
+/* These two functions return the operation statistics and the hot key tracker, both borrowed.
+ * The code that replies to a request updates them, and `status.json` and `metrics` report them.
+ * Any thread may call these functions. */
 QfsOperations *qfs_control_operations(QfsControl *control);
 QfsBusiest *qfs_control_busiest(QfsControl *control);
 
-/* What `error` (an errno) means for the value that was asked for, in a few words; NULL: it speaks
- * for itself. Static. */
+/* Returns a short static explanation of what the errno value `error` means for a request on a
+ * value, or NULL if the standard error text is sufficient. */
 const char *qfs_control_explain(int error);
 
-/* Mode (with file type) of a path; 0: there is no such path. */
+/* Returns the mode of a control path, including the file type, or 0 if the path does not exist. */
 mode_t qfs_control_mode(QfsControl *control, const char *path);
-/* Size of the file at `path`, as far as it is told before the file is read: 0 but for `events`. */
+/* Returns the size that stat(2) reports for the control file at `path`. This is 0 for every file
+ * except `events`. */
 guint64 qfs_control_size(QfsControl *control, const char *path);
-/* Is `path` nodes/I/keys or below it? *out_below: what follows, borrowed; "" is the root of node
- * I's tree. */
+/* Returns TRUE if `path` is nodes/I/keys or lies below it. *out_node receives I, and *out_below
+ * points to the remainder of `path`, which is "" for the root of the node's tree. */
 gboolean qfs_control_parse_key(QfsControl *control, const char *path, guint *out_node,
                                const char **out_below);
-/* What node `node` alone has at the path `below`, and in the directory there after the name `after`
- * (replica_tree.h). Directories are shown that any node has. 0, or EHOSTDOWN: the node is closed;
- * ENOENT, ENAMETOOLONG, EIO, EOPNOTSUPP. They read the replica. */
+/* Looks up the path `below` in the replica of node `node` alone (see replica_tree.h). A
+ * directory is visible if any node has it. Blocks while reading the replica, and stores a new
+ * reference in *out_record. Returns 0, EHOSTDOWN if the node is closed, ENOENT, ENOTDIR,
+ * ENAMETOOLONG, EIO or EOPNOTSUPP. */
 int qfs_control_key_lookup(QfsControl *control, guint node, const char *below,
                            QfsRecord **out_record);
+/* Lists one page of the directory `below` in the replica of node `node`, starting after the name
+ * `after`. *out_entries receives a new array of QfsRecord, and *out_more is set if more entries
+ * follow. Blocking, visibility and errors are as for qfs_control_key_lookup. */
 int qfs_control_key_list(QfsControl *control, guint node, const char *below, const char *after,
                          guint limit, GPtrArray **out_entries, gboolean *out_more);
-/* Names in a control directory, newly allocated, NULL-terminated; NULL if it is none. */
+/* Returns the names in a control directory as a newly allocated, NULL-terminated array, or NULL
+ * if `path` is not a control directory. */
 char **qfs_control_list(QfsControl *control, const char *path);
 
-/* Opens a control file; contents of plain ones are generated here, once per open, so that two reads
- * of one handle never tear. `flags` as open(2); `caller` is copied; its groups matter where
- * qfs_control_asks_groups. NULL: *out_errno. */
+/* Opens a control file with the open(2) flags `flags`. The contents of a plain text file are
+ * generated here, once per open, so that all reads of one handle are consistent. `caller` is
+ * copied; its groups are needed only if qfs_control_asks_groups returns TRUE for the path. On
+ * failure, returns NULL and sets *out_errno. */
 QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags,
                                  const QfsCaller *caller, int *out_errno);
+/* Closes and frees a control file. Accepts NULL. */
 void qfs_control_close(QfsControlFile *file);
+/* Returns TRUE if opening `path` requires the caller's supplementary groups. */
 gboolean qfs_control_asks_groups(const char *path);
-/* Does it only go on from where its reader is, as a pipe does? */
+/* Returns TRUE if the file is not seekable and can only be read sequentially, like a pipe. */
 gboolean qfs_control_is_stream(const QfsControlFile *file);
-/* `error` is 0 or an errno; `data` (may be NULL at end of file) is the callee's to unref. */
+/* Completion callback of a read. `error` is 0 or an errno value. The callback must unref `data`,
+ * which may be NULL at the end of the file. */
 typedef void (*QfsControlReadDone)(int error, GBytes *data, gpointer user_data);
+/* Reads up to `size` bytes at `offset` and passes the result to `done`. */
 void qfs_control_read(QfsControlFile *file, off_t offset, gsize size, QfsControlReadDone done,
                       gpointer user_data);
-/* The key that the next read of `rpc` is going to change, newly allocated; NULL: none. */
+/* Returns the newly allocated key that the next read of this `rpc` handle will change, or NULL
+ * if there is none. *out_deletes is set if the change is a delete. */
 char *qfs_control_rpc_key(QfsControlFile *file, gboolean *out_deletes);
-/* Would a read return something at once? Files other than `events`: always. Takes `token` over
- * (NULL: none) until it is given back by `wake`. */
+/* Returns TRUE if a read would return data immediately, which is always the case except for
+ * `events`. Takes ownership of `token`, which may be NULL, until the wake callback returns it. */
 gboolean qfs_control_poll(QfsControlFile *file, gpointer token);
+/* Completion callback of a write. `error` is 0 or an errno value. */
 typedef void (*QfsControlWriteDone)(int error, gsize written, gpointer user_data);
-/* Takes `data` over. Commands below nodes/ end when they are carried out. */
+/* Writes to a control file and takes ownership of `data`. For a command written below nodes/,
+ * `done` is called when the command has been executed. */
 void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsControlWriteDone done,
                        gpointer user_data);
 
-/* Tells who reads `events` that this host has missed changes of a shared store. */
+/* Notifies the readers of `events` that this host has missed changes of a multi-host store. */
 void qfs_control_events_missed(QfsControl *control);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* control_private.h - shared by control.c and control_*.c only. */
+/* control_private.h - declarations shared by the files in fs/control. The threading and error
+ * rules of control.h apply. */
 #pragma once
 
 #include "fs/control/control.h"
@@ -8,19 +9,20 @@
 
 G_BEGIN_DECLS
 
-#define CONTROL_OPCODES 64 /* of requests; 0: others */
+#define CONTROL_OPCODES 64 /* Number of FUSE opcodes counted; slot 0 counts all unknown ones. */
 
 struct QfsControl {
-  gint requests[CONTROL_OPCODES]; /* atomic */
+  gint requests[CONTROL_OPCODES]; /* Atomic request counters, indexed by FUSE opcode. */
   GMutex rpc_lock;
-  /* rpc_lock: the uid_t of each request of a user who neither mounted the store nor is root */
+  /* One uid_t for each open `rpc` handle of a user other than root and the mounting user.
+   * Protected by rpc_lock. */
   GArray *rpc_others;
   QfsOperations operations;
   QfsBusiest *busiest;
   QfsEngine *engine;
   char *mountpoint;
-  QfsControlTransport transport; /* NULL: nobody tells */
-  char *metrics_url;             /* NULL: nowhere */
+  QfsControlTransport transport; /* NULL if no transport callback was set. */
+  char *metrics_url;             /* NULL if metrics are not served over HTTP. */
   QfsControlChanged changed;
   gpointer user_data;
   QfsEvents *events;
@@ -30,82 +32,105 @@ struct QfsControl {
   char *(*path)(const char *key, gpointer user_data);
   QfsWatchersFind directory;
   GMutex sent_lock;
-  /* sent_lock: requests of the command line that the engine has, whose directories the kernel may
-   * not know */
+  /* The ControlSent entries of command-line requests that the engine is executing. They supply
+   * the paths of keys whose directories the kernel may not know. Protected by sent_lock. */
   GQueue sent;
 };
 
-/* Is it root, or the user who mounted the store? */
+/* Returns TRUE if the caller is root or the user who mounted the store. */
 gboolean control_trusts(const QfsCaller *caller);
 
-/* What people call the key, newly allocated; NULL for NULL. */
+/* Returns the newly allocated user-visible path of an internal key, or NULL if `key` is NULL. */
 char *control_path_of(QfsControl *control, const char *key);
 
-/* fs/control/status/status.c, fs/control/metrics/prometheus.c: the texts. `status` is borrowed. */
+/* Returns the newly allocated contents of the `metrics` file. `status` is borrowed. */
 char *control_metrics_text(QfsControl *control, const QfsEngineStatus *status);
-/* with_log: it ends with the command that shows the log, for who may read that. */
+/* Returns the newly allocated contents of the `status` file. Set `with_log` for a reader who may
+ * see the log; the text then names the snapshots and ends with the command that shows the log. */
 char *control_status_text(const QfsControl *control, const QfsEngineStatus *status,
                           gboolean with_log);
-/* fs/control/status/history.c. Snapshots and moments are told one by one only `with_names`. */
+/* Appends the summary of history and snapshots to the `status` text. Individual snapshots are
+ * listed only if `with_names` is set. */
 void control_append_past(GString *out, const QfsEngineStatus *status, gboolean with_names);
+/* Adds the members about history and snapshots to status.json. Individual snapshots are listed
+ * only if `with_names` is set. */
 void control_add_past(JsonBuilder *json, const QfsEngineStatus *status, gboolean with_names);
+/* Returns the newly allocated contents of the `gc` file. */
 char *control_gc_text(const QfsEngineStatus *status);
+/* Returns the newly allocated contents of the `scrub` and `repair` files. */
 char *control_scrub_text(const QfsEngineStatus *status, gboolean verify);
-/* with_keys: the busiest keys, for who may know names. */
+/* Returns the newly allocated contents of status.json. Set `with_keys` for a reader who may see
+ * file names; the hot keys and the snapshots are then included. */
 char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gboolean with_keys);
+/* Returns the static name of a node state, such as "catching-up". */
 const char *control_state_name(QfsNodeState state);
-/* Does the node answer? What a closed or failed one reported last, as the space on its disk, may be
- * true no more. */
+/* Returns TRUE if the node is responding, so that its statistics are current. The last values
+ * reported by a closed or failed node, such as its free disk space, may be outdated. */
 gboolean control_node_reports(const QfsNodeStatus *node);
-char *control_node_state_text(const QfsNodeStatus *node); /* "catching-up 41%", no line end */
+/* Returns the node's state as newly allocated text without a newline, such as "catching-up 41%". */
+char *control_node_state_text(const QfsNodeStatus *node);
 
-/* replica_keys.c: bytes of the value `record` as node `node` has them; 0, or as for the lookup, or
- * ENODATA (they are at other nodes), ESTALE (replaced meanwhile). */
+/* Reads bytes of the value `record` from the replica of node `node` alone. Returns 0, an error
+ * of qfs_control_key_lookup, ENODATA if the bytes are stored on other nodes, or ESTALE if the
+ * value has been replaced. */
 int control_key_read(QfsControl *control, guint node, const QfsRecord *record, guint64 offset,
                      gsize size, GBytes **out_data);
 
-/* faults.c */
+/* The kinds of network faults that can be injected through control files (faults.c). */
 typedef enum { CONTROL_DELAY, CONTROL_DROP, CONTROL_PARTITION } ControlFault;
-char *control_fault_text(QfsControl *control, ControlFault fault,
-                         guint node); /* node: not for PARTITION */
-/* FALSE: a line was logged that tells what is missing. */
+/* Returns the current setting of an injected fault as newly allocated text. `node` is ignored
+ * for CONTROL_PARTITION. */
+char *control_fault_text(QfsControl *control, ControlFault fault, guint node);
+/* Returns TRUE if the store was mounted with fault injection enabled. Otherwise, logs which
+ * option is missing and returns FALSE. */
 gboolean control_faults_allowed(QfsControl *control, const char *path);
-/* Only where allowed. 0, or EINVAL after a line was logged: then nothing changed. `data` is
- * borrowed. */
+/* Sets an injected fault from the text in `data`, which is borrowed. Call this only if
+ * control_faults_allowed returned TRUE. Returns 0 on success. If the text is invalid, logs the
+ * reason, changes nothing and returns EINVAL. */
 int control_fault_write(QfsControl *control, ControlFault fault, guint node, GBytes *data);
 
-/* rpc.c: from begin to end `key` is called `path` (may be NULL); both are borrowed. */
+/* Associates a key with its user-visible path while a request on that key is in progress. Both
+ * strings are borrowed, and `path` may be NULL. */
 typedef struct {
-  GList link; /* in control->sent */
+  GList link; /* Link in the queue control->sent. */
   const char *key, *path;
 } ControlSent;
+/* Registers `path` as the path of `key` until control_sent_end. The caller provides the storage
+ * for `sent`. */
 void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key, const char *path);
+/* Removes the registration made by control_sent_begin. */
 void control_sent_end(QfsControl *control, ControlSent *sent);
 
-/* rpc.c: one request of the command line. Calls on one object never overlap. */
+/* One put or delete request of the command line (rpc.c). Only one call runs on a request at a
+ * time; an overlapping read or write fails with EBUSY. */
 typedef struct ControlRpc ControlRpc;
-/* Requests take memory. So many may be open of another user, and of all other users. */
+/* Open requests use memory, so their number is limited for users other than root and the
+ * mounting user. The first limit applies to each such user, and the second to all of them
+ * together. */
 #define CONTROL_RPC_USER_MAX 256
 #define CONTROL_RPC_OTHERS_MAX 1024
-/* Nor do they give timestamps above this: where nothing is above, a file can't be written, and its
- * directory not renamed. */
+/* The highest timestamp that users other than root and the mounting user may set. A file with
+ * the maximum timestamp could never be overwritten, and its directory could not be renamed. */
 #define CONTROL_TIMESTAMP_OTHERS_MAX (G_MAXUINT64 - ((guint64)1 << 32))
+/* Creates a request for `caller`, which is copied. Returns NULL if too many requests are open. */
 ControlRpc *control_rpc_new(QfsControl *control, const QfsCaller *caller);
-/* Drops what was staged and not published. */
+/* Frees the request and discards any chunks that were staged but not published. */
 void control_rpc_free(ControlRpc *rpc);
-/* Takes the next bytes of the request (`data` is borrowed); `done` once, by any thread, perhaps
- * before return. */
+/* Accepts the next bytes of the request; `data` is borrowed. `done` is called exactly once, on
+ * any thread, possibly before this function returns. */
 void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done, gpointer user_data);
-/* The path by which a request that the engine has now calls this key, newly allocated; NULL: there
- * is none. */
+/* Returns the newly allocated path that a request in progress gave for `key`, or NULL if there
+ * is no such request. */
 char *control_rpc_path(QfsControl *control, const char *key);
-/* What the first read is going to change, newly allocated; NULL: it was read, or will fail. */
+/* Returns the newly allocated key that the first read will change. Returns NULL if the request
+ * was already executed or is going to fail. */
 char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes);
-/* The first one carries the request out; later ones return the same answer. */
+/* Reads the response to the request. The first read executes the request, and later reads return
+ * the same response. */
 void control_rpc_read(ControlRpc *rpc, off_t offset, gsize size, QfsControlReadDone done,
                       gpointer user_data);
 
-/* The part of `text` that a read of `size` bytes at `offset` returns; never NULL. */
+/* Returns the part of `text` that a read of `size` bytes at `offset` yields. Never returns NULL. */
 GBytes *control_slice(GBytes *text, off_t offset, gsize size);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* copy.c - see copy.h: each message becomes one request to the engine. */
+/* copy.c - the daemon's side of .quorumfs/copy, which turns each message into one engine
+ * request. See copy.h. */
 #include "fs/control/copy.h"
 
 #include "fs/control/control_private.h"
@@ -12,20 +13,21 @@ typedef struct {
   guint64 size, holes;
 } Staged;
 
-/* An atomic rc box: the handle has one reference, a request under way another. */
+/* The structure is reference-counted with g_atomic_rc_box. The open handle holds one reference,
+ * and a request in progress holds another. */
 struct ControlCopy {
   QfsControl *control;
   gboolean may_write;
-  gint busy; /* atomic; the thread that sets it owns the fields below */
+  gint busy; /* Atomic. The thread that sets it has exclusive access to the following fields. */
 
-  GByteArray *written;   /* of the next request; NULL: nothing yet */
-  QfsCopyMessage *asked; /* the same, decoded */
+  GByteArray *written;   /* Bytes of the next request received so far, or NULL. */
+  QfsCopyMessage *asked; /* The decoded request, or NULL. */
   GBytes *answer;
-  QfsRecord *pinned; /* by the last GET */
+  QfsRecord *pinned; /* Record returned by the last QFS_COPY_GET; its chunks are pinned. */
   Staged staged;
   ControlSent sent;
 
-  QfsControlReadDone done; /* the read under way */
+  QfsControlReadDone done; /* Completion callback of the read in progress. */
   gpointer user_data;
   off_t offset;
   gsize size;
@@ -67,7 +69,7 @@ void control_copy_free(ControlCopy *copy) {
   g_atomic_rc_box_release_full(copy, clear);
 }
 
-/* ---- checks: the source of a copy may be anybody's filesystem ---- */
+/* ---- validation (the source of a copy may be an untrusted file system) ---- */
 
 static gboolean is_name_key(const char *key) {
   gsize dir_len;
@@ -130,9 +132,10 @@ static gboolean is_valid(const ControlCopy *copy) {
   }
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* The reply goes out last: it may bring the next call, or the close, at once. */
+/* Completes the current read. The reply is sent last, because it can immediately trigger the
+ * next call or the close. */
 static void end_read(ControlCopy *copy, int error) {
   const QfsControlReadDone done = copy->done;
   gpointer user_data = copy->user_data;
@@ -174,7 +177,8 @@ static void staged(QfsRequest *request, gpointer user_data) {
   answer(request, copy);
 }
 
-/* The kernel forgets the names, and the files behind those that are hard links. */
+/* Invalidates the changed names in the kernel's caches. For a name that is a hard link, the
+ * linked file is invalidated too. */
 static void tell_changed(const QfsControl *control, const QfsRequest *request) {
   if (request->key2 != NULL)
     control->changed(request->key2, request, control->user_data);
@@ -191,7 +195,7 @@ static void changed(QfsRequest *request, gpointer user_data) {
       (request->status == QFS_OK && !request->superseded) || request->status == QFS_UNKNOWN;
   control_sent_end(copy->control, &copy->sent);
   if (perhaps_applied && !qfs_object_is_none(request->object))
-    copy->staged = (Staged){0}; /* it is the engine's now */
+    copy->staged = (Staged){0}; /* The engine now owns the staged object. */
   if (perhaps_applied && copy->control->changed != NULL)
     tell_changed(copy->control, request);
   answer(request, copy);
@@ -283,7 +287,7 @@ static void carry_out(ControlCopy *copy) {
     qfs_engine_submit(copy->control->engine, makers[copy->asked->verb](copy, copy->asked));
 }
 
-/* ---- calls ---- */
+/* ---- entry points ---- */
 
 static gboolean enter(ControlCopy *copy) {
   return g_atomic_int_compare_and_exchange(&copy->busy, FALSE, TRUE);
@@ -304,7 +308,8 @@ int control_copy_write(ControlCopy *copy, gconstpointer bytes, gsize len) {
   return fits ? 0 : EMSGSIZE;
 }
 
-/* FALSE: no request waits. */
+/* Decodes the bytes written so far into copy->asked. Returns FALSE if no well-formed request is
+ * pending. */
 static gboolean decode(ControlCopy *copy) {
   if (copy->asked == NULL && copy->written != NULL) {
     g_autoptr(GBytes) bytes = g_byte_array_free_to_bytes(g_steal_pointer(&copy->written));

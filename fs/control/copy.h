@@ -1,9 +1,14 @@
-/* copy.h - one open handle of .quorumfs/copy (fs/util/copy_message.h).
+/* copy.h - the daemon's side of one open handle of .quorumfs/copy, whose messages are defined in
+ * fs/util/copy_message.h.
  *
- * It reads and writes records past all permissions. So only root and the user who mounted the store
- * may open it.
+ * The handle reads and writes records without permission checks, so only root and the user who
+ * mounted the store may open it. A client writes a request, and the next read executes it and
+ * returns the response.
  *
- * Threading: any thread. While a request is carried out, other calls get EBUSY.
+ * Errors: failures are reported as errno values.
+ *
+ * Threading: any thread may call these functions. While a request is executing, other reads and
+ * writes fail with EBUSY.
  */
 #pragma once
 
@@ -14,17 +19,22 @@ G_BEGIN_DECLS
 
 typedef struct ControlCopy ControlCopy;
 
-/* NULL: it is another file. */
+/* Returns the borrowed copy handle of `file`, or NULL if `file` is not .quorumfs/copy. */
 ControlCopy *qfs_control_copy_of(QfsControlFile *file);
 
+/* Creates a handle. Without `may_write`, requests that modify the store fail with EBADF. */
 ControlCopy *control_copy_new(QfsControl *control, gboolean may_write);
-/* Drops what was staged and not imported, as soon as no request is under way. */
+/* Releases the handle. Chunks that were staged but not imported are discarded as soon as no
+ * request is executing. */
 void control_copy_free(ControlCopy *copy);
-/* Takes the next bytes of a request. 0 or an errno. */
+/* Appends bytes to the next request. Returns 0, EBUSY, or EMSGSIZE if the request becomes too
+ * large. */
 int control_copy_write(ControlCopy *copy, gconstpointer bytes, gsize len);
-/* What the next read is going to do; *out_key is newly allocated. FALSE: it carries nothing out. */
+/* Reports the verb and the newly allocated key of the request that the next read will execute.
+ * Returns FALSE if the next read will execute nothing. */
 gboolean control_copy_peek(ControlCopy *copy, QfsCopyVerb *out_verb, char **out_key);
-/* EPROTO: the bytes were no request. */
+/* Executes the pending request, if there is one, and passes the requested part of the response
+ * to `done`. Fails with EPROTO if the bytes written were not a well-formed request. */
 void control_copy_read(ControlCopy *copy, off_t offset, gsize size, QfsControlReadDone done,
                        gpointer user_data);
 

@@ -1,5 +1,8 @@
-/* events.c - see events.h. `lock` guards everything but constants; tokens are given back after it
- * was released. */
+/* events.c - the ring buffer behind .quorumfs/events, and its readers. See events.h.
+ *
+ * `lock` protects all mutable fields. Poll tokens are returned only after the lock has been
+ * released.
+ */
 #include "fs/control/events.h"
 #include "fs/util/printable.h"
 
@@ -11,23 +14,23 @@ struct QfsEvents {
   gpointer user_data;
   gsize bytes_max;
   GMutex lock;
-  char *ring;    /* byte N of the file is ring[N % bytes_max]; NULL: nothing was added yet */
-  guint64 start; /* the oldest line that is kept begins here */
+  char *ring; /* Byte N of the file is ring[N % bytes_max]. NULL until the first line is added. */
+  guint64 start; /* File offset of the oldest retained line. */
   guint64 size;
-  guint64 dropped; /* lines before `start` */
-  GQueue waiting;  /* readers with a token */
+  guint64 dropped; /* Number of discarded lines, all of which precede `start`. */
+  GQueue waiting;  /* Readers that are polling and have a token. */
 };
 
 struct QfsEventsReader {
   QfsEvents *events;
-  guint64 shift;   /* offset + shift is the place in the file, modulo 2^64 */
-  guint64 end;     /* behind what was read last */
-  guint64 seen;    /* ends of lines up to there */
-  gboolean within; /* it is inside of a line */
-  char *gap;       /* "0 lost N\n", which it gets at the offset gap_at; or NULL */
+  guint64 shift;   /* Added to the reader's offset (modulo 2^64) to get the position in the file. */
+  guint64 end;     /* Position in the file at which the last read ended. */
+  guint64 seen;    /* Number of newlines before `end`. */
+  gboolean within; /* Set if the last read ended in the middle of a line. */
+  char *gap;       /* The line "0 lost N\n" that the reader gets at offset `gap_at`, or NULL. */
   guint64 gap_at;
   gpointer token;
-  GList link; /* in events->waiting while it has a token */
+  GList link; /* Link in events->waiting while the reader has a token. */
 };
 
 /* ---- text ---- */
@@ -132,7 +135,7 @@ static gpointer take_token_locked(QfsEventsReader *reader) {
   return g_steal_pointer(&reader->token);
 }
 
-/* NULL: nobody waits. */
+/* Takes the token of the first polling reader. Returns NULL if no reader is polling. */
 static gpointer take_waiting_locked(QfsEvents *events) {
   GList *first = events->waiting.head;
   return first != NULL ? take_token_locked(first->data) : NULL;
@@ -142,7 +145,7 @@ void qfs_events_add(QfsEvents *events, const QfsChange *change) {
   qfs_events_add_as(events, change, change->record->key, change->former_key);
 }
 
-/* Frees `line`. */
+/* Appends `line` to the ring, wakes all polling readers and frees `line`. */
 static void add_line(QfsEvents *events, GString *line) {
   g_assert(line->len <= events->bytes_max);
   GSList *woken = NULL;
@@ -205,7 +208,8 @@ void qfs_events_close(QfsEventsReader *reader) {
   g_free(reader);
 }
 
-/* The reader went on at `offset`, and what it was about to read is gone. */
+/* Handles a sequential reader whose data at `offset` has been discarded. Prepares the "0 lost N"
+ * line and moves the reader to the oldest retained line. */
 static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
   const QfsEvents *events = reader->events;
   g_free(reader->gap);
@@ -218,7 +222,8 @@ static void make_gap_locked(QfsEventsReader *reader, guint64 offset) {
   reader->within = FALSE;
 }
 
-/* The rest of the line about what was lost; NULL: `offset` is elsewhere. */
+/* Returns the part of the "0 lost N" line that starts at `offset`, or NULL if `offset` is
+ * outside that line. */
 static GBytes *read_gap(const QfsEventsReader *reader, guint64 offset, gsize size) {
   gsize len = reader->gap != NULL ? strlen(reader->gap) : 0;
   if (offset < reader->gap_at || offset - reader->gap_at >= len)

@@ -1,18 +1,26 @@
-/* events.h - the latest acknowledged changes as text, one line each: what .quorumfs/events reads.
+/* events.h - a text log of the latest acknowledged changes, which is the content of
+ * .quorumfs/events.
+ *
+ * Each change is one line:
  *
  *     TIMESTAMP put|attr|mkdir|symlink|mknod|delete KEY
  *     TIMESTAMP rename|link KEY<TAB>NEW-KEY
  *
- * Keys are escaped so that a change is one line (qfs_events_escape); the root is ".".
+ * Keys are escaped by qfs_events_escape so that they contain no newline. The root is written as
+ * ".".
  *
- * The file only grows: byte N of it is byte N of all lines since the mount. The latest `bytes_max`
- * bytes of whole lines are kept. A reader that begins at offset 0 gets what is kept, from the
- * oldest line on. A reader that goes on where it was and finds that gone has fallen behind: it gets
- * the line "0 lost N" in place of the N lines that it missed (an end of line before it if it had
- * read half a line), and goes on at the oldest one. Elsewhere what is gone reads as ENODATA.
+ * The file only grows: offset N is byte N of all lines since the mount. Only the latest complete
+ * lines, up to `bytes_max` bytes, are retained. A reader that starts at offset 0 gets the
+ * retained lines, beginning with the oldest.
  *
- * Threading: any thread; one lock, a leaf but for `wake`, which is called without it. One reader is
- * used by one thread at a time.
+ * A sequential reader whose next bytes are no longer retained has fallen behind. It gets the
+ * line "0 lost N" in place of the N lines that it missed, preceded by a newline if it was in the
+ * middle of a line, and then continues at the oldest retained line. Any other read of discarded
+ * data fails with ENODATA.
+ *
+ * Threading: any thread may call these functions, but only one thread at a time may use a given
+ * reader. The module has one lock and takes no other lock while holding it. The `wake` callback
+ * is called without the lock.
  */
 #pragma once
 
@@ -25,33 +33,45 @@ G_BEGIN_DECLS
 typedef struct QfsEvents QfsEvents;
 typedef struct QfsEventsReader QfsEventsReader;
 
-/* A token given to qfs_events_poll comes back exactly once: `readable`, its reader has something to
- * read; else it is to be freed only. */
+/* Callback that returns a token passed to qfs_events_poll. Each token is returned exactly once.
+ * If `readable` is set, the token's reader has data to read; otherwise the callback should only
+ * free the token. */
 typedef void (*QfsEventsWake)(gpointer token, gboolean readable, gpointer user_data);
 
+/* Creates an empty event log that retains at most `bytes_max` bytes. */
 QfsEvents *qfs_events_new(gsize bytes_max, QfsEventsWake wake, gpointer user_data);
-void qfs_events_free(QfsEvents *events); /* accepts NULL; after its readers were closed */
+/* Frees the event log. All of its readers must have been closed. Accepts NULL. */
+void qfs_events_free(QfsEvents *events);
 
+/* Appends a line for `change` and wakes the readers that are polling. */
 void qfs_events_add(QfsEvents *events, const QfsChange *change);
-/* The same of something that has this name, instead of the record's key; and this former one. */
+/* Like qfs_events_add, but prints `key` instead of the record's key, and `former_key` as the
+ * source of a rename or link. */
 void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
                        const char *former_key);
-/* Adds the line "0 lost 0": this host has missed changes, and can't tell how many. */
+/* Appends the line "0 lost 0", which means that this host has missed an unknown number of
+ * changes. */
 void qfs_events_add_missed(QfsEvents *events);
-guint64 qfs_events_size(QfsEvents *events); /* bytes of all lines so far */
+/* Returns the total size in bytes of all lines added so far, including discarded ones. */
+guint64 qfs_events_size(QfsEvents *events);
 
+/* Creates a reader, which the caller frees with qfs_events_close. */
 QfsEventsReader *qfs_events_open(QfsEvents *events);
-void qfs_events_close(QfsEventsReader *reader); /* accepts NULL */
-/* 0 and what is there (empty at the end), or ENODATA. */
+/* Frees a reader and returns its poll token through the wake callback. Accepts NULL. */
+void qfs_events_close(QfsEventsReader *reader);
+/* Reads up to `size` bytes at `offset` without blocking. Returns 0 and stores the bytes in
+ * *out_data, which is empty at the end of the file. Returns ENODATA if the bytes are no longer
+ * retained. */
 int qfs_events_read(QfsEventsReader *reader, guint64 offset, gsize size, GBytes **out_data);
-/* Is there something behind what was read last? If not, `token` (NULL: none) is kept until there
- * is; a former token is given back. */
+/* Returns TRUE if there is data after the end of the reader's last read. If there is none,
+ * `token` (which may be NULL) is kept until data arrives. A token from an earlier poll is
+ * returned through the wake callback. */
 gboolean qfs_events_poll(QfsEventsReader *reader, gpointer token);
 
-/* Backslash and control characters as printf %b of the shell understands them: \\, \n, \t, \r,
- * \0ooo. */
+/* Appends `key` to `out`, escaping backslashes and control characters in the notation of the
+ * shell's `printf %b`: \\, \n, \t, \r and \0ooo. */
 void qfs_events_escape(GString *out, const char *key);
-/* The reverse; newly allocated. */
+/* Reverses qfs_events_escape. Returns a newly allocated string. */
 char *qfs_events_unescape(const char *text, gsize len);
 
 G_END_DECLS

@@ -1,5 +1,5 @@
-/* faults.c - .quorumfs/nodes/I/delay, nodes/I/drop and partition: injected faults of the
- * links. */
+/* faults.c - the control files nodes/I/delay, nodes/I/drop and partition, which inject faults
+ * into the links to the nodes. */
 #include "fs/control/control_private.h"
 #include "fs/util/log.h"
 
@@ -41,7 +41,7 @@ typedef struct {
   ControlFault fault;
   guint node;
   const char *text;
-  char *why; /* NULL: done */
+  char *why; /* Error message; NULL if the edit succeeded. */
 } Edit;
 
 static void edit_links(QfsLinks *links, gpointer user_data) {

@@ -1,6 +1,9 @@
-/* replica_keys.c - nodes/I/keys: the tree as that replica alone holds it (storage/replica_tree.h),
- * read-only. Every look is a new one at the replica, through a read connection of its own and not
- * through the coordinator. Thread-safe: no state. */
+/* replica_keys.c - implements nodes/I/keys, a read-only view of the files as one replica stores
+ * them (see replica_tree.h).
+ *
+ * Every access reads the replica directly through a separate read connection, bypassing the
+ * coordinator. The functions keep no state and are thread-safe.
+ */
 #include "fs/control/control_private.h"
 
 #include "fs/util/errno_map.h"
@@ -65,7 +68,8 @@ static gboolean do_lookup(QfsReplica *reader, gpointer data, GError **error) {
   return qfs_tree_lookup(reader, state->key, &state->found, error);
 }
 
-/* *out_record NULL: the node has none. */
+/* Looks up `key` in the replica of one node. *out_record is NULL if the node does not have the
+ * key. */
 static int look_up(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
   Look state = {.key = key};
   const int error = look(control, node, do_lookup, &state);
@@ -73,8 +77,8 @@ static int look_up(QfsControl *control, guint node, const char *key, QfsRecord *
   return error;
 }
 
-/* What the node has of the key, or else the directory that another one has of it: NULL if there is
- * none. */
+/* Looks up `key` on `node`. If that node lacks the key but another node has a directory under
+ * it, returns that directory. *out_record is NULL if neither exists. */
 static int find(QfsControl *control, guint node, const char *key, QfsRecord **out_record) {
   const int error = look_up(control, node, key, out_record);
   for (guint other = 1; error == 0 && *out_record == NULL && other <= control->engine->config.nodes;
@@ -124,9 +128,10 @@ static gint by_key(gconstpointer a, gconstpointer b) {
   return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
 }
 
-/* Of keys that stand more than once the first one stays. */
+/* Sorts `entries` by key, keeps only the first of duplicate keys, and drops the keys after `end`
+ * unless `end` is NULL. */
 static void sort_out(GPtrArray *entries, const char *end) {
-  g_ptr_array_sort(entries, by_key); /* stable */
+  g_ptr_array_sort(entries, by_key); /* The sort is stable. */
   for (guint i = entries->len; i > 0; i--) {
     const QfsRecord *entry = entries->pdata[i - 1];
     const gboolean is_double =
@@ -136,13 +141,14 @@ static void sort_out(GPtrArray *entries, const char *end) {
   }
 }
 
-/* A page of what the node has, with the directories of the others. Where one of them has more it
- * ends: at *out_end, a key, newly allocated; NULL: nothing follows. */
+/* Lists one page of the node's entries, merged with the directories that the other nodes have.
+ * If any node has more entries, the page stops at the lowest key at which such a node's own page
+ * ended. *out_end receives that key, newly allocated, or NULL if the listing is complete. */
 static int list(QfsControl *control, guint node, const char *dir, const char *after, guint limit,
                 GPtrArray *entries, char **out_end) {
   g_autofree char *end = NULL;
   for (guint i = 0; i <= control->engine->config.nodes; i++) {
-    const guint at = i == 0 ? node : i; /* its own come first */
+    const guint at = i == 0 ? node : i; /* List `node` first so that its entries take precedence. */
     g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
     Look state = {.key = dir, .after = after, .limit = limit, .entries = rows};
     const int error = i > 0 && at == node ? 0 : look(control, at, do_list, &state);
@@ -174,7 +180,9 @@ int qfs_control_key_list(QfsControl *control, guint node, const char *below, con
   g_autofree char *dir = qfs_dir_text(record != NULL ? record->number : QFS_ROOT_NUMBER);
   g_autofree char *end = NULL;
   g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  do { /* others may have a page of files, of which this node has none */
+  /* A page can be empty if it covers only files that other nodes have, so continue with the next
+   * page. */
+  do {
     g_autofree char *from = g_strdup(end != NULL ? qfs_key_name(end) : after);
     g_clear_pointer(&end, g_free);
     error = list(control, node, dir, from, limit, entries, &end);

@@ -1,11 +1,12 @@
-/* rpc.c - .quorumfs/rpc: one put or delete of the command line per open handle (control.h).
+/* rpc.c - the daemon's side of .quorumfs/rpc, where each open handle carries one put or delete.
+ * control.h describes the protocol.
  *
- * Bytes written are kept until a piece is full and then staged, so that a value of any size passes
- * through bounded memory; the first read publishes. Steps that wait for the engine continue in the
- * thread that completes the request.
+ * Written bytes are buffered and staged whenever the buffer is full, so a value of any size
+ * needs only bounded memory. The first read publishes the value. A step that waits for the
+ * engine continues on the thread that completes the engine's request.
  *
- * Threading: one call at a time holds `busy`; whoever holds it owns every other field. A call that
- * comes meanwhile gets EBUSY, and a free that comes meanwhile is done by the holder.
+ * Threading: the call that sets `busy` has exclusive access to all other fields. A concurrent
+ * call fails with EBUSY, and a concurrent free is deferred until the busy call ends.
  */
 #include "fs/control/control_private.h"
 
@@ -19,36 +20,40 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* A path of the greatest length, every byte escaped, beside the verb and a timestamp. */
+/* Maximum size of the request header: the longest path with every byte escaped, plus the verb
+ * and a timestamp. */
 #define HEADER_BYTES_MAX (3 * QFS_PATH_MAX + 64)
 #define STAGE_BYTES (16 * QFS_CHUNK_SIZE)
 
 struct ControlRpc {
-  GMutex lock; /* protects busy and closed */
+  GMutex lock; /* Protects `busy` and `closed`. */
   gboolean busy, closed;
 
   QfsControl *control;
-  QfsCaller caller; /* owns its groups */
-  /* the caller may change the key: asked before the store keeps bytes for it, and again in the
-   * end */
+  QfsCaller caller; /* The caller's credentials, with a private copy of the group list. */
+  /* Set when the caller is known to be allowed to change the key. Permission is checked before
+   * any data is staged, and again when the value is published. */
   gboolean may_stage;
   mode_t umask;
-  GByteArray
-      *pending;   /* the header, until it is complete; then bytes of the value not yet staged */
-  char *path;     /* NULL: no header so far */
-  char *key;      /* to which it leads; NULL: not known yet, or not to be found: */
-  QfsStatus lost; /* ... why */
-  QfsRecord *dir; /* that in which it is; NULL with key */
+  /* Buffered input: the header until it is complete, and then the value bytes that are not yet
+   * staged. */
+  GByteArray *pending;
+  char *path;     /* Path from the header; NULL until the header is complete. */
+  char *key;      /* Key of the path; NULL until it is resolved, or if that failed. */
+  QfsStatus lost; /* Reason why the path could not be resolved, or QFS_OK. */
+  QfsRecord *dir; /* Parent directory of the key; NULL while `key` is NULL. */
   gboolean is_delete, has_timestamp, conditional;
   guint64 timestamp, if_timestamp;
   QfsObjectId object;
   guint64 staged_size, staged_digest;
   ControlSent sent;
-  gboolean publishing; /* `object` is the engine's from here on, unless it is refused for certain */
-  int error;           /* what the handle failed with; it stays */
+  /* Set while the engine owns `object`. Cleared again if the put definitely had no effect. */
+  gboolean publishing;
+  int error; /* First errno value of this handle, which all later calls return too. */
   GBytes *answer;
 
-  QfsControlWriteDone write_done; /* the call under way: one of the two */
+  /* Callback of the call in progress; either this or read_done is set. */
+  QfsControlWriteDone write_done;
   QfsControlReadDone read_done;
   gpointer user_data;
   gsize written;
@@ -58,7 +63,8 @@ struct ControlRpc {
 
 static void publish(ControlRpc *rpc);
 
-/* FALSE: too many are open. */
+/* Counts a new open request of the unprivileged user `uid`. Returns FALSE if a limit on open
+ * requests has been reached. */
 static gboolean count_request(QfsControl *control, uid_t uid) {
   GArray *others = control->rpc_others;
   guint own = 0;
@@ -137,8 +143,8 @@ static void let_go(ControlRpc *rpc) {
     destroy(rpc);
 }
 
-/* Ends the call under way. The reply goes out last: it may bring the next call, or the close, at
- * once. */
+/* Completes the current call. The reply is sent last, because it can immediately trigger the
+ * next call or the close. */
 static void leave(ControlRpc *rpc, int error) {
   QfsControlWriteDone write_done = g_steal_pointer(&rpc->write_done);
   QfsControlReadDone read_done = g_steal_pointer(&rpc->read_done);
@@ -160,7 +166,8 @@ static gboolean parse_timestamp(const char *word, guint64 *out) {
   return g_ascii_string_to_unsigned(word, 10, 0, G_MAXUINT64, out, NULL);
 }
 
-/* Every part is a name, and the first one not the store's own. 0 or an errno. */
+/* Checks that every component of `path` is a valid name and that the first is not the reserved
+ * name .quorumfs. Returns 0 or an errno value. */
 static int check_path(const char *path) {
   g_auto(GStrv) names = g_strsplit(path, "/", -1);
   if (strlen(path) > QFS_PATH_MAX)
@@ -186,7 +193,8 @@ static int parse_path(ControlRpc *rpc, const char *escaped) {
   return error;
 }
 
-/* The first line (control.h) without its end. 0 or an errno. */
+/* Parses the first line of a request (see control.h), given without its newline. Returns 0 or an
+ * errno value. */
 static int parse_header(ControlRpc *rpc, const char *line) {
   g_auto(GStrv) words = g_strsplit(line, " ", 6);
   char **word = words;
@@ -227,7 +235,8 @@ static gint64 wall_time_ns(void) {
   return g_get_real_time() * 1000;
 }
 
-/* Returns what the failure means. NULL: it speaks for itself, and is not logged. */
+/* Logs a failed request and returns an explanation of the error. An error that needs no
+ * explanation is not logged, and the result is NULL. */
 static const char *log_failure(const ControlRpc *rpc, QfsStatus status) {
   QfsEngine *engine = rpc->control->engine;
   const int error = qfs_status_to_errno(status);
@@ -277,8 +286,8 @@ static void asked(QfsRequest *request, gpointer user_data) {
     leave(rpc, error);
 }
 
-/* Chunk by chunk, so that it depends on the value alone, and not on the sizes in which it
- * arrives. */
+/* Adds bytes to the value's digest one chunk at a time, so that the digest depends only on the
+ * value and not on the sizes of the writes. */
 static guint64 add_to_digest(guint64 digest, const guint8 *bytes, gsize len) {
   for (gsize at = 0; at < len; at += QFS_CHUNK_SIZE) {
     const guint64 chain[] = {digest, qfs_digest(bytes + at, MIN(len - at, QFS_CHUNK_SIZE))};
@@ -287,7 +296,8 @@ static guint64 add_to_digest(guint64 digest, const guint8 *bytes, gsize len) {
   return digest;
 }
 
-/* The first `len` pending bytes go into the staged object. */
+/* Appends the first `len` buffered bytes to the staged object, after checking the caller's
+ * permission if that has not been done yet. */
 static void stage(ControlRpc *rpc, gsize len) {
   if (!rpc->may_stage) {
     QfsRequest *question = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, asked, rpc);
@@ -308,11 +318,13 @@ static void stage(ControlRpc *rpc, gsize len) {
   qfs_engine_submit(rpc->control->engine, request);
 }
 
-/* The bytes that came are kept, or staged when there are enough. */
+/* Processes newly written bytes. They are staged if enough have accumulated, and otherwise stay
+ * in the buffer. If the path could not be resolved, the write fails only when staging is due;
+ * for a smaller value, the response reports the error. */
 static void take_bytes(ControlRpc *rpc) {
   if (rpc->is_delete && rpc->pending->len > 0)
     leave(rpc, EINVAL);
-  else if (rpc->lost != QFS_OK && rpc->pending->len >= STAGE_BYTES) /* else the answer tells */
+  else if (rpc->lost != QFS_OK && rpc->pending->len >= STAGE_BYTES)
     leave(rpc, qfs_status_to_errno(rpc->lost));
   else if (rpc->pending->len >= STAGE_BYTES)
     stage(rpc, rpc->pending->len - rpc->pending->len % QFS_CHUNK_SIZE);
@@ -320,7 +332,8 @@ static void take_bytes(ControlRpc *rpc) {
     leave(rpc, 0);
 }
 
-/* Does it change only what is there? */
+/* Returns TRUE if the request is conditional on an existing version, so that it can only change
+ * a key that already exists. */
 static gboolean needs_key(const ControlRpc *rpc) {
   return rpc->conditional && rpc->if_timestamp != 0;
 }
@@ -330,7 +343,8 @@ static void path_found(QfsStatus status, const char *key, const QfsRecord *dir,
   ControlRpc *rpc = user_data;
   rpc->key = g_strdup(key);
   rpc->dir = dir != NULL ? qfs_record_ref(dir) : NULL;
-  rpc->lost = status == QFS_UNKNOWN ? QFS_NO_QUORUM : status; /* for certain, nothing was sent */
+  /* A lookup timeout is a definite failure, because the change itself has not been sent. */
+  rpc->lost = status == QFS_UNKNOWN ? QFS_NO_QUORUM : status;
   take_bytes(rpc);
 }
 
@@ -366,7 +380,8 @@ static char *error_text(const ControlRpc *rpc, QfsStatus status) {
   return g_strdup_printf("error %d %s\n", error, explanation != NULL ? explanation : "");
 }
 
-static void answer_with(ControlRpc *rpc, char *answer) { /* taken over */
+/* Sets the response text, taking ownership of `answer`, and completes the current call. */
+static void answer_with(ControlRpc *rpc, char *answer) {
   rpc->answer = g_bytes_new_take(answer, strlen(answer));
   leave(rpc, 0);
 }
@@ -405,7 +420,7 @@ static void published(QfsRequest *request, gpointer user_data) {
   if (perhaps_applied && !request->superseded && control->changed != NULL) {
     control->changed(rpc->key, request, control->user_data);
     if (request->record != NULL && strcmp(request->record->key, rpc->key) != 0)
-      /* the file that it names */
+      /* The name is a hard link, so also invalidate the file that it refers to. */
       control->changed(request->record->key, request, control->user_data);
   }
   guint64 timestamp = request->superseded       ? request->superseded_by
@@ -424,8 +439,8 @@ static void published(QfsRequest *request, gpointer user_data) {
   answer_with(rpc, answer);
 }
 
-/* What open(2) would give a new file in the directory `dir` (NULL: there is none, and the engine
- * says so). */
+/* Sets the owner, mode, ACLs and times that open(2) would give a new file in directory `dir`. If
+ * `dir` is NULL, the engine will report that the directory is missing. */
 static void set_created(const ControlRpc *rpc, const QfsRecord *dir, QfsRequest *request) {
   mode_t mode = S_IFREG | 0666;
   request->kind = QFS_KIND_VALUE;
@@ -438,7 +453,8 @@ static void set_created(const ControlRpc *rpc, const QfsRecord *dir, QfsRequest 
   request->attr.ctime_ns = request->attr.btime_ns = request->now_ns;
 }
 
-/* `dir`: where the key is created if there is none; borrowed. */
+/* Submits the put or delete to the engine. `dir` is the borrowed directory in which the key is
+ * created if it does not exist. */
 static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
   QfsRequest *request = qfs_request_new(rpc->is_delete ? QFS_REQUEST_REMOVE : QFS_REQUEST_WRITE,
                                         rpc->key, published, rpc);

@@ -1,4 +1,4 @@
-/* watchers.c - see watchers.h. */
+/* watchers.c - per-user filtering of change events by directory permissions. See watchers.h. */
 #include "fs/control/watchers.h"
 
 #include <unistd.h>
@@ -6,14 +6,14 @@
 struct QfsWatchers {
   QfsEventsWake wake;
   gpointer user_data;
-  gint count; /* atomic */
+  gint count; /* Number of watchers; atomic. */
   GMutex lock;
-  GQueue all; /* of QfsWatcher */
+  GQueue all; /* All QfsWatcher objects, protected by `lock`. */
 };
 
 struct QfsWatcher {
   QfsWatchers *watchers;
-  QfsCaller caller; /* owns its groups */
+  QfsCaller caller; /* The watcher's credentials, with a private copy of the group list. */
   QfsEvents *events;
   QfsEventsReader *reader;
   GList link;
@@ -70,7 +70,8 @@ QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher) {
   return watcher->reader;
 }
 
-/* The directories from that of `key` up to the root; NULL: one is not known. */
+/* Returns the records of the ancestor directories of `key`, from its parent up to the root.
+ * Returns NULL if any of them is unknown. */
 static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer user_data) {
   g_autoptr(GPtrArray) above = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   guint64 number = qfs_key_dir(key);
@@ -86,8 +87,9 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
   return above->len > 0 ? g_steal_pointer(&above) : NULL;
 }
 
-/* Reading a directory and searching it are asked for one after the other, as by ls(1): an access
- * list may give the first to one group of the caller and the second to another. */
+/* Returns TRUE if the watcher may search all directories in `above` and read the first. Read and
+ * search permission are checked separately, as they are for ls(1), because an ACL may grant them
+ * through two different groups of the caller. */
 static gboolean may_see(const QfsWatcher *watcher, const GPtrArray *above) {
   for (guint i = 0; above != NULL && i < above->len; i++)
     if (!qfs_permits(above->pdata[i], &watcher->caller, X_OK))
@@ -104,7 +106,8 @@ void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const Qfs
   g_autoptr(GPtrArray) former_above = is_pair ? find_above(from->key, find, user_data) : NULL;
   QfsChange appeared = *change, left = *change;
   appeared.kind = qfs_change_of_making(change->record->kind);
-  /* it has one more link */
+  /* Seen from the source name alone, a rename is a deletion, and a link is a change of the link
+   * count. */
   left.kind = change->kind == QFS_CHANGE_RENAME ? QFS_CHANGE_DELETE : QFS_CHANGE_ATTR;
   g_mutex_lock(&watchers->lock);
   for (GList *link = watchers->all.head; link != NULL; link = link->next) {

@@ -1,20 +1,22 @@
-/* watchers.h - other users than the one who mounted the store read `events`: each is told of the
- * changes that he may see.
+/* watchers.h - filters .quorumfs/events for unprivileged readers.
  *
- * Owns: who they are, and what each may see. Leaves to others: the text of changes, and reading it
- * (events.h).
+ * A watcher is a reader of that file who is neither root nor the user who mounted the store.
+ * This module tracks the watchers and decides which changes each may see. Formatting and reading
+ * the events is done by events.h.
  *
- * As with inotify(7), a watcher learns what happens from the time on at which he opened the file,
- * and the names in a directory only if he may list it: he needs to read it, and to search it and
- * all directories above. What counts are the permissions at the time of the change. Of a rename or
- * link of which he may see one side he is told as if that were all: something was made, or deleted.
+ * As with inotify(7), a watcher sees only changes made after it opened the file. It sees a name
+ * only if it may list the directory, which requires read permission on that directory and search
+ * permission on the directory and all its ancestors. The permissions at the time of the change
+ * apply. If a watcher may see only one side of a rename or link, that side is reported as a
+ * separate event, such as a creation or a deletion.
  *
- * The kernel knows the directories above whatever is changed through it, and `quorumfs put` and
- * `delete` look them up before they ask the daemon. Of what is in a directory that it does not know
- * a watcher is told nothing. A change of a shared store brings its directories along.
+ * The permission check needs the records of the ancestor directories. The kernel knows the
+ * ancestors of everything that is changed through it, and `quorumfs put` and `quorumfs delete`
+ * look them up before they contact the daemon. In a multi-host store, each change carries its
+ * directories. A change in an unknown directory is not reported to watchers.
  *
- * Threading: any thread; one lock, which is a leaf but for those of events.h. `find` is called
- * without it.
+ * Threading: any thread may call these functions. The module has one lock, and only the locks of
+ * events.h are taken while it is held. The `find` callback is called without the lock.
  */
 #pragma once
 
@@ -23,32 +25,40 @@
 
 G_BEGIN_DECLS
 
-/* There may be so many at once, each of which takes memory. */
+/* Limits on the number of concurrent watchers and on the event buffer of each watcher, which
+ * bound their memory use. */
 #define QFS_WATCHERS_MAX 64
 #define QFS_WATCHER_BYTES_MAX (256u << 10)
 
 typedef struct QfsWatchers QfsWatchers;
 typedef struct QfsWatcher QfsWatcher;
 
-/* What the kernel knows of the directory of this number, referenced; NULL: nothing. */
+/* Callback that returns a new reference to the record of the directory with the given number, or
+ * NULL if the directory is unknown. */
 typedef QfsRecord *(*QfsWatchersFind)(guint64 number, gpointer user_data);
 
-/* Where something happened, as the store and as people call it. */
+/* The location of a change, both as an internal key and as a user-visible path. */
 typedef struct {
   const char *key, *path;
 } QfsWatchersPlace;
 
+/* Creates an empty set of watchers. `wake` receives the poll tokens of their readers. */
 QfsWatchers *qfs_watchers_new(QfsEventsWake wake, gpointer user_data);
-void qfs_watchers_free(QfsWatchers *watchers); /* after all have left */
+void qfs_watchers_free(QfsWatchers *watchers); /* Frees the set of watchers, which must be empty. */
 
-/* `caller` is copied. NULL: there are too many. */
+/* Adds a watcher with the credentials of `caller`, which is copied. Returns NULL if there are
+ * already QFS_WATCHERS_MAX watchers. */
 QfsWatcher *qfs_watchers_join(QfsWatchers *watchers, const QfsCaller *caller);
-void qfs_watchers_leave(QfsWatcher *watcher); /* accepts NULL */
+/* Removes and frees a watcher, and closes its reader. Accepts NULL. */
+void qfs_watchers_leave(QfsWatcher *watcher);
+/* Returns the reader of the watcher's filtered events. The watcher owns the reader. */
 QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher);
 
-/* `to` and `from` are what qfs_events_add_as calls key and former_key. */
+/* Reports `change` to every watcher that may see it. `to` is the name that changed, and `from`
+ * is the source name of a rename or link. */
 void qfs_watchers_tell(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
                        const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
-void qfs_watchers_tell_missed(QfsWatchers *watchers); /* qfs_events_add_missed */
+/* Notifies all watchers that this host has missed changes; see qfs_events_add_missed. */
+void qfs_watchers_tell_missed(QfsWatchers *watchers);
 
 G_END_DECLS

@@ -1,3 +1,5 @@
+/* daemonize.c - forks the daemon and passes its startup report to the parent process or to
+ * systemd. See daemonize.h. */
 #include "fs/daemon/daemonize.h"
 
 #include "fs/cli/cli.h"
@@ -14,7 +16,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* A report is one byte of exit status and then text, up to the end of the pipe's data. */
+/* Reads and prints the daemon's startup report, and returns the exit status. The report is one
+ * byte with the exit status, followed by text up to the end of the pipe's data. */
 static int wait_for_report(pid_t child, int fd) {
   g_autoptr(GString) report = g_string_new(NULL);
   char buffer[4096];
@@ -93,13 +96,14 @@ static gboolean report(QfsDaemon *daemon, int status, const char *text) {
   return done == message->len;
 }
 
-/* One datagram, as sd_notify(3) sends it; a name that begins with '@' is an abstract one. */
+/* Sends `state` to systemd in one datagram, as sd_notify(3) does. A socket name that begins with
+ * '@' is in the abstract namespace. */
 static void tell_systemd(const QfsDaemon *daemon, const char *state) {
   const char *name = g_getenv("NOTIFY_SOCKET");
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   const gsize len = name != NULL ? strlen(name) : 0;
-  /* In the background it is not this process that systemd started: whoever did that is ready when
-   * they say so. */
+  /* A background daemon is not the process that systemd started, so it must not report readiness
+   * on that process's behalf. */
   if (!daemon->foreground || len < 2 || len >= sizeof address.sun_path)
     return;
   memcpy(address.sun_path, name, len);

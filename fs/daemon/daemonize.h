@@ -1,9 +1,14 @@
-/* daemonize.h - going into the background, and telling the one who waits how the start went.
+/* daemonize.h - moves the daemon into the background and reports the outcome of its startup to
+ * the waiting parent.
  *
- * qfs_daemon_start forks before any thread exists. The child goes on; the parent waits until the
- * child reports or dies, prints what it said and ends with the status it named. In the foreground
- * there is no fork and reports are printed directly; systemd is told, too, if it waits
- * (Type=notify). Threading: the main thread only.
+ * qfs_daemon_start forks, so it must be called before any thread exists. The child continues as
+ * the daemon. The parent waits until the child reports or dies, prints the report, and exits
+ * with the reported status. In foreground mode there is no fork, reports are printed directly,
+ * and systemd is notified if it is waiting (Type=notify).
+ *
+ * Errors: failures are printed to standard error as one line.
+ *
+ * Threading: call these functions from the main thread only.
  */
 #pragma once
 
@@ -12,26 +17,30 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  int pipe_fd;   /* to the waiting parent; -1 in the foreground */
-  pid_t process; /* in the parent: the one that serves */
+  int pipe_fd;   /* Pipe to the waiting parent; -1 in foreground mode. */
+  pid_t process; /* In the parent process, the PID of the daemon. */
   gboolean foreground;
 } QfsDaemon;
 
-/* Returns in the process that is to serve. FALSE: *out_status is the exit status of this one. */
+/* Forks the daemon unless `foreground` is set. Returns TRUE in the process that must serve the
+ * mount. In the parent, blocks until the daemon has reported, then returns FALSE with the exit
+ * status in *out_status. A failed fork also returns FALSE. */
 gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_status);
 
-/* For a child: it gets SIGTERM when `parent` ends, and exits at once if that has happened. */
+/* Makes the calling child process receive SIGTERM when `parent` exits. If the parent has already
+ * exited, the child exits immediately. */
 void qfs_end_with_parent(pid_t parent);
 
-/* Start is over: `text` goes to standard output. In the background, standard input, output and
- * error become /dev/null and the log goes to the system. FALSE: the parent is gone, nobody wants
- * the mount. */
+/* Reports a successful startup and has `text` printed to standard output. In the background, it
+ * also redirects standard input, output and error to /dev/null and sends the log to the system
+ * log. Returns FALSE if the parent has gone, which means that nobody is waiting for the mount. */
 gboolean qfs_daemon_ready(QfsDaemon *daemon, const char *text);
 
-/* It no longer serves, and closes the store now. */
+/* Notifies systemd that the daemon has stopped serving and is closing the store. */
 void qfs_daemon_ending(const QfsDaemon *daemon);
 
-/* Start failed: "quorumfs: LINE" goes to standard error and `status` is the exit status. */
+/* Reports a failed startup. "quorumfs: LINE" is printed to standard error, and a waiting parent
+ * exits with `status`. */
 void qfs_daemon_failed(QfsDaemon *daemon, int status, const char *line);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* ephemeral.c - see ephemeral.h. */
+/* ephemeral.c - creates, locks and removes the temporary directories of ephemeral stores. See
+ * ephemeral.h. */
 #include "fs/daemon/ephemeral.h"
 
 #include "fs/daemon/mountpoint.h"
@@ -24,8 +25,9 @@ void qfs_temporary_remove(const char *dir) {
     g_warning("%s: %s", dir, g_strerror(errno));
 }
 
-/* A descriptor that holds the lock of the directory `path`; -1: it has an owner that lives and we
- * don't `wait`, it was just removed, or it is none of ours. */
+/* Locks the directory `path` and returns the descriptor that holds the lock. Returns -1 if
+ * another process holds the lock and `wait` is FALSE, if the directory was just removed, or if
+ * it is not a private directory of this user. */
 static int lock(const char *path, gboolean wait) {
   const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   struct stat st;
@@ -64,7 +66,7 @@ gboolean qfs_temporary_has(const char *path) {
   return is_ours(name);
 }
 
-/* What killed processes left. */
+/* Removes the temporary directories that killed processes left behind. */
 static void remove_abandoned(void) {
   g_autoptr(GDir) dir = g_dir_open(g_get_tmp_dir(), 0, NULL);
   for (const char *name; dir != NULL && (name = g_dir_read_name(dir)) != NULL;) {
@@ -79,7 +81,8 @@ static void remove_abandoned(void) {
       unmount_below(path);
       qfs_temporary_remove(path);
     } else {
-      qfs_temporary_remove_mountpoint(path); /* its maker, if it lives, makes another one */
+      /* The directory may be new and not yet locked. Its creator then retries with another one. */
+      qfs_temporary_remove_mountpoint(path);
     }
     close(fd);
   }

@@ -1,8 +1,12 @@
-/* ephemeral.h - the directory of an ephemeral store, which nothing outlives for long.
+/* ephemeral.h - the temporary directory of an ephemeral store.
  *
- * It is locked while a process that uses it lives. So the next one to be made finds those of
- * processes that were killed, and removes them, with the dead mounts in them.
- * Threading: the main thread.
+ * The directory is locked for as long as a process that uses it is alive. Whenever a new one is
+ * created, unlocked directories left by killed processes are removed, together with the dead
+ * mounts in them.
+ *
+ * Errors: only creation reports an error, in the domain G_FILE_ERROR. Removal is best effort.
+ *
+ * Threading: call these functions from the main thread.
  */
 #pragma once
 
@@ -10,16 +14,20 @@
 
 G_BEGIN_DECLS
 
-/* Makes and locks one below the directory for temporary files; newly allocated. The lock is held as
- * long as this process, or one that it forks, lives. */
+/* Creates and locks a new directory in the system's temporary directory, and returns its newly
+ * allocated path. The lock is held until this process and all processes forked from it have
+ * exited. On failure, returns NULL and sets *error. */
 char *qfs_temporary_make(GError **error);
-/* Is what is mounted at `path` in such a directory: does it belong to a command, as a test? */
+/* Returns TRUE if `path` is directly inside a directory named like those of qfs_temporary_make.
+ * A mount at such a path belongs to a single command, such as a test. */
 gboolean qfs_temporary_has(const char *path);
-/* Removes `dir` with all that is in it, but for what is mounted there. Accepts NULL. */
+/* Removes `dir` recursively, without descending into file systems mounted inside it. Accepts
+ * NULL. */
 void qfs_temporary_remove(const char *dir);
 
 #define QFS_TEMPORARY_MOUNTPOINT "kv"
-/* Removes a `dir` that has no store, but at most that mountpoint, whose daemon has ended. */
+/* Removes a temporary directory that contains no store, but at most the mount point
+ * QFS_TEMPORARY_MOUNTPOINT. The daemon of that mount must have exited. */
 void qfs_temporary_remove_mountpoint(const char *dir);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* mount_users.c - see mount_users.h. */
+/* mount_users.c - searches /proc for the processes that use a mount. See mount_users.h. */
 #include "fs/daemon/mount_users.h"
 
 #include "fs/daemon/own_mount.h"
@@ -11,10 +11,10 @@
 
 #define NAMED_MAX 5
 
-/* The mount as one process sees it. */
+/* A mount as it appears in one process's mount namespace. */
 typedef struct {
-  char *id;   /* of the mount, as mountinfo and fdinfo have it */
-  char *path; /* where it is mounted */
+  char *id;   /* Mount ID, as shown in mountinfo and fdinfo. */
+  char *path; /* Mount point in that namespace. */
 } View;
 
 static void view_clear(View *view) {
@@ -29,7 +29,8 @@ static char *read_of(const char *pid, const char *name) {
   return g_file_get_contents(path, &text, NULL, NULL) ? text : NULL;
 }
 
-/* Of a line of mountinfo, where it stands behind " - TYPE ". */
+/* Returns TRUE if a line of mountinfo has the mount source `source`, which is the field after "
+ * - TYPE ". */
 static gboolean has_source(const char *line, const char *source) {
   const char *end = strstr(line, " - ");
   g_auto(GStrv) fields = g_strsplit(end != NULL ? end + strlen(" - ") : "", " ", 3);
@@ -37,7 +38,8 @@ static gboolean has_source(const char *line, const char *source) {
   return g_strcmp0(found, source) == 0;
 }
 
-/* FALSE: the process does not see the mount. `source` NULL: any. */
+/* Finds the mount in the namespace of process `pid`. Returns FALSE if the process does not see
+ * the mount. A NULL `source` matches any mount source. */
 static gboolean find_view(const char *pid, guint minor, const char *source, View *out) {
   g_autofree char *text = read_of(pid, "mountinfo");
   g_autofree char *device = g_strdup_printf("0:%u", minor);
@@ -59,7 +61,7 @@ static gboolean is_below(const char *path, const char *dir) {
   return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0');
 }
 
-/* The working or root directory, if that is in the mount. */
+/* Returns the process's working or root directory if it is inside the mount, and otherwise NULL. */
 static char *directory_in(const char *pid, const View *view) {
   static const char *const names[] = {"cwd", "root"};
   for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
@@ -93,7 +95,8 @@ static char *mapped_file_in(const char *pid, guint minor, const View *view) {
   return text != NULL && strstr(text, device) != NULL ? g_strdup(view->path) : NULL;
 }
 
-/* Newly allocated; NULL: the process does not use the mount. */
+/* Returns the newly allocated path through which the process uses the mount, or NULL if it does
+ * not use the mount. */
 static char *use_of(const char *pid, guint minor) {
   g_auto(View) view = {NULL, NULL};
   if (!find_view(pid, minor, NULL, &view))
@@ -104,7 +107,8 @@ static char *use_of(const char *pid, guint minor) {
   return where != NULL ? where : mapped_file_in(pid, minor, &view);
 }
 
-/* As use_of, by the device alone: a detached mount is in nobody's list. */
+/* Like use_of, but matches by device number only, because a detached mount appears in no mount
+ * table. */
 static char *use_of_device(const char *pid, guint minor) {
   static const char *const names[] = {"cwd", "root"};
   for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
@@ -122,7 +126,7 @@ static char *use_of_device(const char *pid, guint minor) {
   return NULL;
 }
 
-/* The device number of the mount that a daemon serves; 0: it is not known. */
+/* Returns the minor device number of the mount that a daemon serves, or 0 if it is unknown. */
 static guint device_of_daemon(int daemon) {
   g_autofree char *infos = g_strdup_printf("/proc/%d/fdinfo", daemon);
   g_autoptr(GDir) dir = g_dir_open(infos, 0, NULL);
@@ -156,7 +160,8 @@ static char *list_users(char *(*find_use)(const char *pid, guint minor), guint m
   return named > 0 ? g_string_free(g_steal_pointer(&out), FALSE) : NULL;
 }
 
-/* By its command line: a copy of this program with another name is left alone. */
+/* Returns TRUE if the process's command line is `quorumfs watch`. A copy of the program under
+ * another name is not recognized. */
 static gboolean is_watcher(const char *pid) {
   g_autofree char *text = read_of(pid, "cmdline");
   g_autofree char *program = text != NULL && *text != '\0' ? g_path_get_basename(text) : NULL;

@@ -1,7 +1,10 @@
-/* mount_users.h - which processes keep a mount in use.
+/* mount_users.h - finds the processes that keep a mount busy.
  *
- * Reads /proc only, never a path inside the mount, so that a silent daemon cannot hold it up. A
- * process of another user is seen by root alone. One thread at a time.
+ * These functions read only /proc and never a path inside the mount, so an unresponsive daemon
+ * cannot block them. Only root can see the processes of other users. A process that cannot be
+ * inspected is skipped without an error.
+ *
+ * Threading: only one thread at a time may call these functions.
  */
 #pragma once
 
@@ -10,23 +13,27 @@
 
 G_BEGIN_DECLS
 
-/* Who has files open, works or maps files in the mount with the device number 0:`minor`, such as
- * "process 123 (bash, in /home/me/kv/src)"; several with commas, at most five. NULL: nobody is
- * seen. Newly allocated. */
+/* Describes up to five processes that have an open file, a working directory or a memory mapping
+ * in the mount with the device number 0:`minor`. Returns a newly allocated, comma-separated list
+ * of items such as "process 123 (bash, in /home/me/kv/src)", or NULL if no such process is
+ * visible. */
 char *qfs_mount_users(guint minor);
 
-/* Asks each 'quorumfs watch' in the mount to end, by QFS_WATCH_END, if nobody else uses the mount.
- * FALSE: somebody does, or nobody was asked. */
+/* Sends QFS_WATCH_END to every `quorumfs watch` process that uses the mount, provided that no
+ * other process uses it. Returns FALSE if another process uses the mount, if there is no watch
+ * process, or if one could not be signaled. */
 gboolean qfs_mount_end_watchers(guint minor);
 #define QFS_WATCH_END SIGUSR1
 
-/* As qfs_mount_users, of the mount that the daemon `pid` serves, also where it was detached (umount
- * -l) and nobody sees it. NULL on kernels, too, that do not tell which connection a daemon has. */
+/* Like qfs_mount_users, for the mount that the daemon `pid` serves. This also works after the
+ * mount was detached (umount -l). Returns NULL on kernels that do not expose a daemon's FUSE
+ * connection number. */
 char *qfs_mount_users_of(int pid);
 
-/* A process whose mount namespace has the mount of `source` while this one's has not; 0: none is
- * seen. *out_path (newly allocated): where it is mounted there. The device number alone does not
- * tell: once a mount is gone the next one gets it. */
+/* Finds a process whose mount namespace still contains a mount that was removed from this
+ * namespace. Returns the PID and stores the newly allocated mount point in *out_path, or returns
+ * 0 if no such process is visible. The mount is matched by both `minor` and `source`, because
+ * the kernel reuses the device number of a mount that is gone. */
 int qfs_mount_elsewhere(guint minor, const char *source, char **out_path);
 
 G_END_DECLS

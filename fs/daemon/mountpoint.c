@@ -1,3 +1,5 @@
+/* mountpoint.c - reads the mount table, and checks, creates and unmounts mount points. See
+ * mountpoint.h. */
 #include "fs/daemon/mountpoint.h"
 
 #include <dirent.h>
@@ -12,11 +14,13 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#ifndef MOVE_MOUNT_BENEATH /* Linux 6.5; older headers lack it, older kernels refuse it */
+/* Added in Linux 6.5. Older headers lack it and older kernels reject it. */
+#ifndef MOVE_MOUNT_BENEATH
 #define MOVE_MOUNT_BENEATH 0x200
 #endif
 
-/* Crashes in a row can leave several dead mounts on top of each other. */
+/* Maximum number of stacked dead mounts to remove. Repeated crashes can leave several on one
+ * mount point. */
 #define STALE_LAYERS_MAX 64
 
 GQuark qfs_mountpoint_error_quark(void) {
@@ -37,8 +41,8 @@ gboolean qfs_mount_is_ours(const QfsMount *mount) {
   return mount != NULL && strcmp(mount->type, "fuse.quorumfs") == 0;
 }
 
-/* "ID PARENT MAJ:MIN ROOT PATH OPTIONS [FIELD...] - TYPE SOURCE SUPEROPTIONS", with \040 for a
- * space. */
+/* Parses one line of mountinfo. The format is "ID PARENT MAJ:MIN ROOT PATH OPTIONS [FIELD...] -
+ * TYPE SOURCE SUPEROPTIONS", and a space in a field is written as \040. */
 static QfsMount *parse_line(const char *line) {
   g_auto(GStrv) fields = g_strsplit(line, " ", -1);
   guint count = g_strv_length(fields), dash = 6;
@@ -98,14 +102,15 @@ QfsMount *qfs_mounts_find_in(const QfsMount *outer) {
   for (guint i = mounts->len; i-- > 0;) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     if (mount->id == outer->id)
-      return NULL; /* what is older lies below it, and is hidden */
+      return NULL; /* Mounts older than `outer` are hidden beneath it. */
     if (strncmp(mount->path, outer->path, len) == 0 && mount->path[len] == '/')
       return g_ptr_array_steal_index(mounts, i);
   }
   return NULL;
 }
 
-/* Its options are such as "lowerdir=A:B,upperdir=C". */
+/* Returns TRUE if the overlay has a layer at or below `path`. Its options look like
+ * "lowerdir=A:B,upperdir=C". */
 static gboolean has_layer_in(const QfsMount *overlay, const char *path) {
   g_auto(GStrv) words = g_strsplit_set(overlay->options, ",=:", -1);
   const gsize len = strlen(path);
@@ -127,7 +132,8 @@ QfsMount *qfs_mounts_find_overlay(const QfsMount *below) {
   return NULL;
 }
 
-/* Index in `mounts` of the mount that the open file lies in; -1: it is detached. */
+/* Returns the index in `mounts` of the mount that contains the open file `fd`, or -1 if that
+ * mount is detached. */
 static int index_of(GPtrArray *mounts, int fd) {
   g_autofree char *file = g_strdup_printf("/proc/self/fdinfo/%d", fd);
   g_autofree char *text = NULL;
@@ -165,7 +171,8 @@ char *qfs_mountpoint_resolve(const char *path) {
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
   char *real = realpath(absolute, NULL);
   if (real == NULL && strcmp(absolute, "/") != 0) {
-    /* The last component may be dead or absent: what leads to it still has symlinks to resolve. */
+    /* The last component may be missing or a dead mount. Symbolic links in its parent path must
+     * still be resolved. */
     g_autofree char *parent = g_path_get_dirname(absolute);
     g_autofree char *name = g_path_get_basename(absolute);
     g_autofree char *real_parent = qfs_mountpoint_resolve(parent);
@@ -205,7 +212,8 @@ static gboolean check_empty(const char *path, GError **error) {
                        "copy them in)");
 }
 
-/* The nearest directory above that exists must take a new entry. */
+/* Checks that `path` can be created, which requires its nearest existing ancestor to be a
+ * writable directory. */
 static gboolean check_creatable(const char *path, GError **error) {
   g_autofree char *above = g_path_get_dirname(path);
   struct stat st;
@@ -224,7 +232,7 @@ static gboolean check_creatable(const char *path, GError **error) {
 gboolean qfs_mountpoint_is_dead(const char *path) {
   struct stat st;
   struct statfs fs;
-  /* stat(2) may be answered by what the kernel remembers of the root; statfs(2) never is. */
+  /* The kernel may answer stat(2) from its cache, but statfs(2) always goes to the daemon. */
   return (stat(path, &st) != 0 || statfs(path, &fs) != 0) &&
          (errno == ENOTCONN || errno == ECONNABORTED);
 }
@@ -262,7 +270,8 @@ QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError 
   return examine(point, create, error) ? g_steal_pointer(&point) : NULL;
 }
 
-/* Marks a directory that is to go with the mount, whichever process ends that. */
+/* Extended attribute that marks a directory for removal at unmount, by whichever process
+ * performs the unmount. */
 #define REMOVE_XATTR "user.quorumfs.remove-at-unmount"
 
 static gboolean make_directory(QfsMountpoint *point, const char *path, GError **error) {
@@ -276,7 +285,8 @@ static gboolean make_directory(QfsMountpoint *point, const char *path, GError **
     return errno == EEXIST || fail(error, path, g_strerror(errno));
   g_ptr_array_add(point->made, g_strdup(path));
   if (point->remove)
-    lsetxattr(path, REMOVE_XATTR, "", 0, 0); /* without it only this process knows */
+    /* If setting the mark fails, only this process knows that the directory must be removed. */
+    lsetxattr(path, REMOVE_XATTR, "", 0, 0);
   return TRUE;
 }
 
@@ -302,7 +312,7 @@ gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **er
   return ok;
 }
 
-/* Dead layers but for the lowest, which the new mount takes the place of. */
+/* Unmounts all stacked dead mounts except the lowest, which the new mount will replace. */
 static gboolean remove_upper_layers(QfsMountpoint *point, GError **error) {
   guint layers = 0;
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
@@ -322,7 +332,8 @@ gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error) {
       return FALSE;
   if (point->stale && !check_empty(point->path, error))
     return FALSE;
-  /* The daemon that served here before may have removed what it had made since we looked. */
+  /* The previous daemon may have removed the mount point since it was examined, so create it
+   * even if it was not missing then. */
   return !point->create || make_directory(point, point->path, error);
 }
 

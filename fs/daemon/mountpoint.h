@@ -1,8 +1,15 @@
-/* mountpoint.h - the directory that a store is mounted on: may it be used, making it, cleaning up
- * what a crashed daemon left, unmounting.
+/* mountpoint.h - the kernel's mount table and the directory on which a store is mounted.
  *
- * Nothing is changed by examine; prepare changes what examine promised and withdraw takes it back.
- * Threading: one thread at a time. Errors are one line, in QFS_MOUNTPOINT_ERROR.
+ * This module validates and creates the mount point, cleans up dead mounts left by a crashed
+ * daemon, and unmounts. qfs_mountpoint_examine changes nothing. qfs_mountpoint_prepare makes the
+ * changes that were found necessary, and qfs_mountpoint_withdraw removes the directories that it
+ * created.
+ *
+ * Ownership: the caller frees every QfsMount and QfsMountpoint that is returned.
+ *
+ * Errors: errors are one-line messages in the domain QFS_MOUNTPOINT_ERROR.
+ *
+ * Threading: only one thread at a time may call these functions.
  */
 #pragma once
 
@@ -10,77 +17,90 @@
 
 G_BEGIN_DECLS
 
-/* One line of the kernel's list of mounts. */
+/* One entry of the kernel's mount table. */
 typedef struct {
-  int id;     /* of the mount, as /proc/PID/fdinfo has it */
-  int parent; /* id of the mount that it was mounted in */
+  int id;     /* Mount ID, as shown in /proc/PID/fdinfo. */
+  int parent; /* ID of the parent mount. */
   char *path;
   char *type;
   char *source;
-  char *options;      /* of the filesystem */
-  unsigned int minor; /* of the device: names the connection of a FUSE mount */
-  unsigned int uid;   /* who mounted it, if it is a FUSE mount */
+  char *options;      /* Superblock options of the file system. */
+  unsigned int minor; /* Minor device number, which identifies the connection of a FUSE mount. */
+  unsigned int uid;   /* For a FUSE mount, the user who mounted it. */
 } QfsMount;
 
-void qfs_mount_free(QfsMount *mount); /* accepts NULL */
+void qfs_mount_free(QfsMount *mount); /* Frees a mount table entry. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMount, qfs_mount_free)
 
-/* All mounts of quorumfs, oldest first; never NULL. */
+/* Returns a new array of all quorumfs mounts (QfsMount), oldest first. Never returns NULL. */
 GPtrArray *qfs_mounts_list(void);
 
-/* The uppermost mount at exactly `path` (absolute, symlinks resolved), of whatever type; NULL:
- * none. */
+/* Returns the topmost mount of any type at exactly `path`, or NULL if there is none. `path` must
+ * be absolute, with symbolic links resolved. */
 QfsMount *qfs_mounts_find(const char *path);
-/* The latest mount on a directory in `outer`, of whatever type; NULL: none. */
+/* Returns the most recent mount of any type on a directory inside `outer`, or NULL if there is
+ * none. */
 QfsMount *qfs_mounts_find_in(const QfsMount *outer);
-/* The latest overlay that has a layer in `below`, as far as its options tell; NULL: none. */
+/* Returns the most recent overlayfs mount whose options name a layer inside `below`, or NULL if
+ * there is none. */
 QfsMount *qfs_mounts_find_overlay(const QfsMount *below);
-/* The mount that an open file lies in, found without a question to its daemon; NULL: it is
- * detached. */
+/* Returns the mount that contains the open file `fd`, or NULL if that mount is detached. No
+ * request is sent to the mount's daemon. */
 QfsMount *qfs_mounts_find_of(int fd);
-/* Is something else mounted over `key`, or over a directory on the way to it? `key` is relative to
- * the root of the mount that the open file lies in. Asks no daemon. */
+/* Returns TRUE if another file system is mounted over `key` or over one of its ancestor
+ * directories. `key` is relative to the root of the mount that contains the open file `fd`. No
+ * request is sent to a daemon. */
 gboolean qfs_mounts_hide(int fd, const char *key);
+/* Returns TRUE if `mount` is a quorumfs mount. Accepts NULL. */
 gboolean qfs_mount_is_ours(const QfsMount *mount);
 
 typedef struct {
-  char *path;       /* absolute, symlinks resolved */
-  gboolean create;  /* prepare makes it when it is not there */
-  gboolean remove;  /* what prepare made is to be removed at unmount */
-  gboolean missing; /* it was not there yet */
-  /* a crashed daemon's mount is there; prepare will remove it, or leave it for take */
+  char *path;       /* Absolute path, with symbolic links resolved. */
+  gboolean create;  /* Create the directory if it does not exist. */
+  gboolean remove;  /* At unmount, remove the directories that were created. */
+  gboolean missing; /* The directory did not exist when it was examined. */
+  /* Set if the directory holds the dead mount of a crashed daemon. qfs_mountpoint_prepare
+   * removes that mount, or leaves it for qfs_mountpoint_take to replace. */
   gboolean stale;
-  gboolean mounted; /* a live quorumfs mount is there: not to be used */
-  GPtrArray *made;  /* element-type char*: directories that prepare made, outermost first */
+  gboolean mounted; /* A live quorumfs mount is already there, so the directory cannot be used. */
+  GPtrArray *made;  /* Paths of the directories that were created, outermost first. */
 } QfsMountpoint;
 
-void qfs_mountpoint_free(QfsMountpoint *point); /* accepts NULL */
+/* Frees `point` without touching the directory. Accepts NULL. */
+void qfs_mountpoint_free(QfsMountpoint *point);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMountpoint, qfs_mountpoint_free)
 
-/* Fails on what can't be a mountpoint: a file, a non-empty directory, another file system's broken
- * mount; and on a missing one unless `create`. */
+/* Checks whether `path` can serve as a mount point and returns the findings. Fails for a file, a
+ * non-empty directory, a broken mount of another file system, and a missing directory unless
+ * `create` is set. */
 QfsMountpoint *qfs_mountpoint_examine(const char *path, gboolean create, GError **error);
+/* Unmounts dead mounts at the mount point, and creates missing directories if point->create is
+ * set. For root, the lowest dead mount is kept so that qfs_mountpoint_take can replace it. */
 gboolean qfs_mountpoint_prepare(QfsMountpoint *point, GError **error);
-/* Moves the mount at the directory `from` to a point whose mount is dead, without a moment in which
- * the bare directory is seen: who writes there meanwhile would write below the mount. Before Linux
- * 6.5 there is such a moment. Root only. Nothing is mounted at `from` afterwards, also where it
- * fails. */
+/* Replaces the dead mount at `point` with the mount that is currently at the directory `from`.
+ * Requires root. On Linux 6.5 and later the underlying directory is never exposed, so no process
+ * can accidentally write files that the new mount would hide; older kernels expose it briefly.
+ * Afterwards nothing is mounted at `from`, even on failure. */
 gboolean qfs_mountpoint_take(QfsMountpoint *point, const char *from, GError **error);
-/* Removes what prepare made, once nothing is mounted there: who writes there then gets an error,
- * and not the bare directory. */
+/* Removes the directories that qfs_mountpoint_prepare created. Call this when nothing is mounted
+ * there any more. A process that keeps writing to the path then gets an error instead of writing
+ * to the underlying directory. */
 void qfs_mountpoint_withdraw(QfsMountpoint *point);
-/* After an unmount: removes the empty directories that an earlier mount with `remove` made for
- * `path`, and could not remove because it was killed. */
+/* After an unmount, removes `path` and its ancestors if they are empty and marked for removal.
+ * This cleans up after a daemon that created them with --remove but was killed before it could
+ * remove them. */
 void qfs_mountpoint_remove_marked(const char *path);
 
-/* Unmounts, as root by umount2(2), else by fusermount3. `lazy` detaches although files are open. */
+/* Unmounts `path`, with umount2(2) for root and with fusermount3 for other users. If `lazy` is
+ * set, the mount is detached even if files are open. */
 gboolean qfs_mountpoint_unmount(const char *path, gboolean lazy, GError **error);
 
-/* Is the daemon behind the mount at `path` gone? */
+/* Returns TRUE if the daemon of the mount at `path` has gone. Blocks if the daemon exists but
+ * does not respond. */
 gboolean qfs_mountpoint_is_dead(const char *path);
 
-/* The symlink-free absolute form of `path`, also when its last component is a dead mount or
- * missing. */
+/* Returns the newly allocated absolute form of `path` with symbolic links resolved. This works
+ * even if the last component is missing or is a dead mount. */
 char *qfs_mountpoint_resolve(const char *path);
 
 #define QFS_MOUNTPOINT_ERROR (qfs_mountpoint_error_quark())

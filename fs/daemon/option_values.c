@@ -1,4 +1,4 @@
-/* option_values.c - see option_values.h. */
+/* option_values.c - parsers for numbers, sizes and paths in mount options. See option_values.h. */
 #include "fs/daemon/option_values.h"
 
 #include "cluster/request.h"
@@ -46,7 +46,8 @@ gboolean qfs_option_path(const char *name, const char *value, const char *what, 
                          GError **error) {
   if (*value == '\0')
     return qfs_option_fail(error, "option %s: a %s is missing after '='", name, what);
-  /* The shell expands "~" only at the start of a word, and a directory named "~" helps nobody. */
+  /* Expand "~" here. The shell expands it only at the start of a word, and the user does not
+   * mean a directory literally named "~". */
   const gboolean is_in_home = strcmp(value, "~") == 0 || g_str_has_prefix(value, "~/");
   g_autofree char *path =
       is_in_home ? g_build_filename(g_get_home_dir(), value + 1, NULL) : g_strdup(value);

@@ -1,3 +1,4 @@
+/* options.c - parses, validates and formats the mount options. See options.h. */
 #include "fs/daemon/options.h"
 
 #include "fs/daemon/options_etcd.h"
@@ -5,9 +6,13 @@
 #include <netdb.h>
 #include <string.h>
 
-/* Go on to libfuse as they are. With a trailing '=': any value. `sync` is ours; default_permissions
- * is always on, and `subtype` always "quorumfs": mounts are recognised by it. max_read and the like
- * are not offered: one write(2) of the promised size must travel in one request. */
+/* Options that are passed to libfuse unchanged. A name that ends in '=' accepts any value.
+ *
+ * Some FUSE options are deliberately missing. quorumfs implements `sync` itself,
+ * default_permissions is always on, and `subtype` is always "quorumfs" because mounts are
+ * recognized by it. max_read and similar options are not offered, because a write(2) of the
+ * guaranteed size must arrive in a single request.
+ */
 static const char *const fuse_names[] = {
     "allow_other", "allow_root", "auto_unmount", "debug",        "ro",
     "rw",          "suid",       "nosuid",       "dev",          "nodev",
@@ -15,7 +20,7 @@ static const char *const fuse_names[] = {
     "context=",    "fscontext=", "defcontext=",  "rootcontext=",
 };
 
-/* For mount(8) and fstab; nothing to do here. */
+/* Options that are accepted for compatibility with mount(8) and fstab, but are not passed on. */
 static const char *const ignored_names[] = {
     "defaults",   "nostrictatime", "default_permissions",
     "auto",       "noauto",        "_netdev",
@@ -67,7 +72,8 @@ void qfs_options_free(QfsOptions *options) {
   g_free(options);
 }
 
-/* "9400", "127.0.0.1:9400", "[::1]:9400"; no names, whose look-up may take long. */
+/* Parses the metrics address, such as "9400", "127.0.0.1:9400" or "[::1]:9400". Host names are
+ * not accepted, because resolving them can be slow. */
 static gboolean parse_address(const char *name, const char *value, QfsOptions *options,
                               GError **error) {
   const char *colon = strrchr(value, ':'), *port = colon != NULL ? colon + 1 : value;
@@ -94,7 +100,7 @@ static gboolean parse_address(const char *name, const char *value, QfsOptions *o
   return TRUE;
 }
 
-/* "node7" -> 7; 0 for any other name. */
+/* Returns the node number in an option name, such as 7 for "node7", or 0 for any other name. */
 static guint node_of_name(const char *name) {
   guint64 node;
   if (!g_str_has_prefix(name, "node") || name[4] == '0' ||
@@ -185,7 +191,8 @@ static gboolean add_flag(QfsOptions *options, const char *name, GError **error) 
   return TRUE;
 }
 
-/* `log` is told by its absolute path. */
+/* Returns TRUE for an option that is not saved in options->others. These options describe the
+ * store itself, except `log`, which is saved separately with its absolute path. */
 static gboolean is_known_otherwise(const char *item) {
   static const char *const names[] = {"store=", "nodes=", "replicas=", "log=", "ephemeral"};
   return in_table(item, names, G_N_ELEMENTS(names)) ||
@@ -203,7 +210,8 @@ static gboolean add_of_etcd(QfsOptions *options, const char *name, const char *v
   g_autofree char *item = qfs_etcd_options_set(&options->engine.etcd, name, value, error);
   if (item == NULL)
     return FALSE;
-  /* mount(8) adds user=NAME when a user mounts a line of fstab: the embedded engine ignores it. */
+  /* mount(8) adds user=NAME when an ordinary user mounts an fstab entry, so the embedded engine
+   * must ignore this option instead of rejecting it. */
   if (strcmp(name, "user") == 0)
     return TRUE;
   if (options->of_etcd == NULL)
@@ -277,7 +285,8 @@ static gboolean finish_etcd(QfsOptions *options, GError **error) {
     return qfs_option_fail(error,
                            "option %s is for the embedded engine: it does not apply to engine=etcd",
                            options->of_embedded);
-  /* Noting a read is a write, which takes the file out of every host's cache. */
+  /* Default to noatime, because updating atime is a write that evicts the file from every host's
+   * cache. */
   if (!options->wants_atime)
     g_ptr_array_add(options->fuse, g_strdup("noatime"));
   return qfs_etcd_options_check(&options->engine.etcd, error);
@@ -293,7 +302,9 @@ gboolean qfs_options_finish(QfsOptions *options, GError **error) {
   if (options->of_etcd != NULL)
     return qfs_option_fail(error, "option %s needs engine=etcd", options->of_etcd);
   if (engine->history_s == 0 && qfs_options_has_fuse(options, "ro"))
-    engine->history_s = QFS_HISTORY_S_DEFAULT; /* it makes no moment, and is to end none */
+    /* A read-only mount creates no snapshots, and history=0 must not make it expire existing
+     * ones. */
+    engine->history_s = QFS_HISTORY_S_DEFAULT;
   if (options->ephemeral) {
     if (options->engine.existing)
       return qfs_option_fail(error, "options ephemeral and existing exclude each other");

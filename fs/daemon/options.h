@@ -1,14 +1,19 @@
-/* options.h - what `-o` says, parsed and checked without touching the disk.
+/* options.h - parses and validates the mount options given with `-o`, without accessing the
+ * disk.
  *
- * Owns: the names, ranges and defaults of the mount options; which of them go on to libfuse. Leaves
- * to others: whether the store and the mountpoint are usable (fs/cli/mount.c, mountpoint.c).
+ * This module defines the names, ranges and defaults of the options, and which options are
+ * passed on to libfuse. Whether the store and the mount point are usable is checked in
+ * fs/cli/mount.c and mountpoint.c.
  *
- * Use: new, add for each -o in order, finish, perhaps adopt_store, settle; then `engine` is
- * complete. Of an option that is given twice the last one counts. A comma or a backslash in a value
- * is written
- * `\,` or `\\`. Errors (QFS_OPTIONS_ERROR) are one line, fit for standard error.
+ * Call the functions in this order: qfs_options_new, qfs_options_add for each -o,
+ * qfs_options_finish, optionally qfs_options_adopt_store, and qfs_options_settle. After that,
+ * the `engine` field is complete. If an option is given twice, the last value wins. A comma or a
+ * backslash in a value is written as `\,` or `\\`.
  *
- * Threading: one thread at a time per object.
+ * Errors: errors are one-line messages in the domain QFS_OPTIONS_ERROR, suitable for standard
+ * error.
+ *
+ * Threading: only one thread at a time may use a QfsOptions.
  */
 #pragma once
 
@@ -21,69 +26,86 @@ G_BEGIN_DECLS
 
 #define QFS_OPTIONS_NODES_DEFAULT 5
 #define QFS_OPTIONS_TIMEOUT_MS_DEFAULT 2000
-#define QFS_OPTIONS_TIMEOUT_MS_ETCD 5000 /* an election takes about 2 s */
+#define QFS_OPTIONS_TIMEOUT_MS_ETCD 5000 /* An etcd leader election takes about 2 s. */
 #define QFS_OPTIONS_TIMEOUT_MS_MIN 100
 #define QFS_OPTIONS_TIMEOUT_MS_MAX 600000
 #define QFS_OPTIONS_GRACE_S_DEFAULT 86400
 #define QFS_OPTIONS_SCRUB_S_DEFAULT 86400
-/* What the mount table and fstab have in place of a store's directory. */
+/* The mount source of a store in etcd. It takes the place of the store's directory in the mount
+ * table and in fstab. */
 #define QFS_ETCD_SOURCE "etcd"
 
 typedef struct {
-  QfsEngineConfig engine; /* nodes, replicas: 0 until given or settled; paths are owned */
-  gboolean is_etcd;       /* engine=etcd: there are no nodes, and `engine.store` is NULL */
-  /* the name of the first option that only this engine has; NULL: none was given */
+  /* The engine's configuration, which owns its path strings. `nodes` and `replicas` are 0 until
+   * they are given or their defaults are filled in. */
+  QfsEngineConfig engine;
+  /* Set for engine=etcd. The store then has no nodes, and `engine.store` is NULL. */
+  gboolean is_etcd;
+  /* For each engine, the name of the first given option that is specific to that engine, or NULL
+   * if there was none. */
   char *of_embedded, *of_etcd;
   gboolean wants_atime;
   gboolean uring, nodiratime;
-  guint cached_names; /* 0: the default */
-  gboolean ephemeral; /* `engine.store` is chosen, made and removed by who mounts */
-  char *temporary;   /* the directory for an ephemeral store, if it is there already: ephemeral.h */
-  gboolean is_brief; /* it is mounted for one command: the options are not remembered */
-  gboolean is_new;   /* the mount makes the store: set by who looked */
-  gboolean adopts_replicas;        /* engine.replicas is the store's, not given */
-  char *note;                      /* a line for who mounts, with its end; NULL: none */
-  char *log;                       /* the file that messages go to; NULL: none */
-  struct sockaddr_storage metrics; /* where they are served by HTTP; family AF_UNSPEC: nowhere */
+  guint cached_names; /* Value of cached_names=; 0 selects the default. */
+  gboolean ephemeral; /* The daemon chooses, creates and finally removes the store's directory. */
+  /* Temporary directory for an ephemeral store, if the caller has already created one
+   * (ephemeral.h). */
+  char *temporary;
+  gboolean is_brief; /* The mount serves a single command, so its options are not saved. */
+  gboolean is_new;   /* This mount creates the store. Set by the code that inspects the store. */
+  /* engine.replicas was taken from the existing store, not from an option. */
+  gboolean adopts_replicas;
+  char *note; /* Newline-terminated notice to show to the user who mounts, or NULL. */
+  char *log;  /* Path of the log file; NULL if none was given. */
+  /* Address at which the metrics are served over HTTP. The family is AF_UNSPEC if they are not
+   * served. */
+  struct sockaddr_storage metrics;
   socklen_t metrics_len;
-  gboolean allow_other; /* allow_other or allow_root is among `fuse` */
+  gboolean allow_other; /* Set if `fuse` contains allow_other or allow_root. */
   gboolean fsname_given;
-  /* element-type char*: what was given, unescaped, but for what the store itself knows, and
-   * `log` */
+  /* The given options as unescaped strings, except `log` and the settings that the store records
+   * itself. */
   GPtrArray *others;
-  GPtrArray *fuse; /* element-type char*: options for libfuse, each unescaped */
+  GPtrArray *fuse; /* The options for libfuse, as unescaped strings. */
 } QfsOptions;
 
+/* Creates a set of options with the default values. */
 QfsOptions *qfs_options_new(void);
-void qfs_options_free(QfsOptions *options); /* accepts NULL */
+void qfs_options_free(QfsOptions *options); /* Frees the options. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsOptions, qfs_options_free)
 
-/* Adds one comma-separated list. On failure `options` is fit only for free. */
+/* Parses one comma-separated list of options. After a failure, `options` may only be freed. */
 gboolean qfs_options_add(QfsOptions *options, const char *list, GError **error);
 
-/* The store that is meant when none is named; newly allocated. */
+/* Returns the newly allocated directory of the default store, which is used when no store is
+ * named. */
 char *qfs_options_default_store(void);
-/* The store's directory, or its prefix and endpoints; newly allocated. */
+/* Returns a newly allocated name of the store for messages: its directory, or its etcd prefix
+ * and endpoints. */
 char *qfs_options_store_name(const QfsEngineConfig *engine);
-/* Fills in the store's directory and the engine's defaults; refuses options that do not fit. */
+/* Fills in the default store directory and the engine's defaults. Fails if options conflict with
+ * each other or do not apply to the chosen engine. */
 gboolean qfs_options_finish(QfsOptions *options, GError **error);
 
-/* An existing store has, or is about to have, `nodes` and `replicas`: they stand in for what was
- * not given. */
+/* Uses the node and replica counts of an existing store for whichever of nodes= and replicas=
+ * was not given. For a store that is being resized, the arguments are its future counts. */
 void qfs_options_adopt_store(QfsOptions *options, guint nodes, guint replicas);
 
-/* Fills in defaults of nodes and replicas and checks them against each other and against nodeI=. */
+/* Fills in the default numbers of nodes and replicas, and checks them against each other and
+ * against the nodeI= options. */
 gboolean qfs_options_settle(QfsOptions *options, GError **error);
 
-/* The options for libfuse as one -o argument, escaped, the store's directory as fsname unless
- * another was given; newly allocated. */
+/* Returns the options for libfuse as one escaped, newly allocated -o argument. Unless fsname=
+ * was given, the store's directory is used as the fsname. */
 char *qfs_options_fuse_string(const QfsOptions *options);
-/* What was given, for -o, but for the store, what it knows itself (nodes, replicas, their places),
- * and what only mount(8) uses; newly allocated. */
+/* Returns the given options as a newly allocated -o argument. It omits the store's directory,
+ * the settings that the store records itself (nodes, replicas and node directories), and the
+ * options that only mount(8) uses. */
 char *qfs_options_others(const QfsOptions *options);
-/* `name`, such as "store=", and `value` for -o; newly allocated. */
+/* Returns `name` (such as "store=") followed by `value`, escaped for use with -o. The result is
+ * newly allocated. */
 char *qfs_options_escape(const char *name, const char *value);
-/* Is `name` among the options for libfuse? */
+/* Returns TRUE if `name` is one of the options that are passed to libfuse. */
 gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* options_etcd.c - see options_etcd.h. */
+/* options_etcd.c - the table and the validation of the etcd engine's mount options. See
+ * options_etcd.h. */
 #include "fs/daemon/options_etcd.h"
 
 #include "fs/daemon/option_values.h"
@@ -19,10 +20,12 @@ typedef struct {
   const char *name;
   Kind kind;
   gsize offset;
-  guint min, max; /* of a NUMBER */
-  /* of a TEXT or LIST: the regular expression of a good value, and the same in words */
+  guint min, max; /* Valid range of a NUMBER option. */
+  /* For a TEXT or LIST option, the regular expression that a valid value matches and its
+   * description for error messages. */
   const char *form, *expected;
-  /* a value that matches `secret` has one in it, and is answered by `advice` */
+  /* A value that matches the regular expression `secret` contains a credential and is rejected
+   * with the message `advice`. */
   const char *secret, *advice;
 } Option;
 
@@ -94,7 +97,7 @@ static gboolean check_value(const Option *option, const char *value, GError **er
   return TRUE;
 }
 
-/* "/kv/" and "/kv" name the same store. */
+/* Removes a trailing slash in place, so that "/kv/" and "/kv" name the same store. */
 static char *drop_last_slash(char *text) {
   if (g_str_has_suffix(text, "/"))
     text[strlen(text) - 1] = '\0';
@@ -142,7 +145,8 @@ char *qfs_etcd_options_set(QfsEtcdConfig *config, const char *name, const char *
   return g_strconcat(name, "=", value, NULL);
 }
 
-/* One endpoint without TLS would undo it for all. */
+/* Checks the TLS options. Either all endpoints use TLS or none does, because one unencrypted
+ * endpoint would defeat the protection of the others. */
 static gboolean check_tls(const QfsEtcdConfig *config, GError **error) {
   const gboolean has_tls = g_str_has_prefix(config->endpoints[0], "https:");
   for (char **endpoint = config->endpoints; *endpoint != NULL; endpoint++)

@@ -1,6 +1,8 @@
-/* options_etcd.h - the mount options that only the etcd engine has; for options.c.
+/* options_etcd.h - the mount options that are specific to the etcd engine. Only options.c uses
+ * this header, and the threading rules of options.h apply.
  *
- * No error repeats a URL or a user's name: a password may have been written into it.
+ * Errors: errors are in the domain QFS_OPTIONS_ERROR. A message never quotes a URL or a user
+ * name, because either might contain a password.
  */
 #pragma once
 
@@ -8,18 +10,23 @@
 
 G_BEGIN_DECLS
 
-void qfs_etcd_options_init(QfsEtcdConfig *config); /* the defaults */
+/* Initializes `config` with the default values. */
+void qfs_etcd_options_init(QfsEtcdConfig *config);
+/* Frees the strings that `config` owns. */
 void qfs_etcd_options_clear(QfsEtcdConfig *config);
 
+/* Returns TRUE if `name` is an option of the etcd engine. */
 gboolean qfs_etcd_options_has(const char *name);
-/* Sets such an option; `value` is NULL if there was no '='. Returns the option as it is to be
- * remembered, with an absolute path, newly allocated. NULL: *error. */
+/* Sets the etcd option `name`; `value` is NULL if the option had no '='. Returns the newly
+ * allocated text under which the option should be saved, with any path made absolute. On
+ * failure, returns NULL and sets *error. */
 char *qfs_etcd_options_set(QfsEtcdConfig *config, const char *name, const char *value,
                            GError **error);
-/* Do the options fit each other? */
+/* Checks that the etcd options are complete and consistent with each other. */
 gboolean qfs_etcd_options_check(const QfsEtcdConfig *config, GError **error);
 
-/* What to tell about an unknown option that is a secret or a URL, static; else NULL. */
+/* If the unknown option `name` looks like a secret or a URL, returns a static error message that
+ * explains the correct usage. Otherwise returns NULL. */
 const char *qfs_etcd_options_hint(const char *name);
 
 G_END_DECLS

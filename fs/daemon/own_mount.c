@@ -1,4 +1,4 @@
-/* own_mount.c - see own_mount.h. */
+/* own_mount.c - identifies and detaches the mount that this process serves. See own_mount.h. */
 #include "fs/daemon/own_mount.h"
 
 #include "fs/daemon/mountpoint.h"
@@ -11,7 +11,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define DEV_FUSE makedev(10, 229) /* on every Linux */
+#define DEV_FUSE makedev(10, 229) /* The device number of /dev/fuse is fixed on Linux. */
 
 QfsOwnMount qfs_own_mount_at(const char *path, int device) {
   g_autoptr(QfsMount) mount = qfs_mounts_find(path);
@@ -24,7 +24,8 @@ gboolean qfs_is_on_device(const char *path, guint minor) {
          st.stx_dev_major == 0 && st.stx_dev_minor == minor;
 }
 
-/* The descriptor's number may belong to another file by now. */
+/* Returns TRUE if the FUSE connection is still up. The descriptor is first checked to be
+ * /dev/fuse, because its number may have been reused for another file. */
 static gboolean is_connected(const QfsOwnMount *own) {
   struct pollfd poll_fd = {.fd = own->device};
   struct stat st;
@@ -37,15 +38,16 @@ int qfs_own_mount_open(const QfsOwnMount *own, const char *path) {
   if (root < 0)
     return -1;
   g_autoptr(QfsMount) mount = qfs_mounts_find_of(root);
-  /* In this order: from now on `root` keeps the device number from being given to another mount. */
+  /* The connection must be checked after `root` is opened, because the open descriptor prevents
+   * the kernel from giving the device number to another mount. */
   if (qfs_mount_is_ours(mount) && mount->minor == own->minor && is_connected(own))
     return root;
   close(root);
   return -1;
 }
 
-/* As root by the descriptor, so that a mount which takes the place in this moment is safe.
- * fusermount3 takes only a path. */
+/* Root unmounts by descriptor, which cannot affect another mount that takes over the path
+ * concurrently. Other users need fusermount3, which accepts only a path. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error) {
   g_autofree char *itself = g_strdup_printf("/proc/self/fd/%d", root);
   gboolean ok = TRUE;

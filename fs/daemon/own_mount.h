@@ -1,11 +1,14 @@
-/* own_mount.h - the mount that this process serves, told from whatever else is mounted at its place
- * later.
+/* own_mount.h - distinguishes the mount that this process serves from any later mount at the
+ * same path.
  *
- * A mount can be detached while files in it are open, and another one can take its place. So a path
- * does not name it, and its device number alone does not either: the next mount gets it once this
- * one has ended. Both together do, as long as the connection to the kernel is up.
+ * A mount can be detached while its files are open, and another mount can then take its path.
+ * The path alone therefore does not identify a mount. Neither does the device number, which the
+ * kernel reuses after the mount has ended. Together they do identify it, as long as the FUSE
+ * connection is up.
  *
- * Any thread.
+ * Errors: errors are in the domain QFS_MOUNTPOINT_ERROR.
+ *
+ * Threading: any thread may call these functions.
  */
 #pragma once
 
@@ -14,22 +17,24 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  guint minor; /* of its device number; 0: there is no mount */
-  int device;  /* descriptor of /dev/fuse, borrowed; may be closed by now */
+  guint minor; /* Minor device number of the mount; 0 if there is no mount. */
+  int device;  /* Borrowed descriptor of /dev/fuse, which may have been closed since. */
 } QfsOwnMount;
 
-/* What was mounted on `path` (absolute, symlinks resolved) a moment ago. */
+/* Returns the identity of the mount that this process has just made at `path`. The path must be
+ * absolute, with symbolic links resolved. */
 QfsOwnMount qfs_own_mount_at(const char *path, int device);
 
-/* Does `path`, a link in /proc, lead into the mount of this device number? Asks no daemon. */
+/* Returns TRUE if `path`, a link in /proc, points into the mount with the device number
+ * 0:`minor`. No request is sent to a daemon. */
 gboolean qfs_is_on_device(const char *path, guint minor);
 
-/* A descriptor of the mount's root; -1: another one or none is at `path`. Asks the daemon
- * nothing. */
+/* Opens the root of this process's mount and returns the descriptor. Returns -1 if `path` now
+ * holds a different mount or none. No request is sent to the daemon. */
 int qfs_own_mount_open(const QfsOwnMount *own, const char *path);
 
-/* Detaches the mount that qfs_own_mount_open gave, whoever uses it, and closes `root`. The
- * connection may have ended. */
+/* Detaches the mount whose `root` was returned by qfs_own_mount_open, even if it is in use, and
+ * closes `root`. The FUSE connection may already have ended. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error);
 
 G_END_DECLS

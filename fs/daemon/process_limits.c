@@ -1,17 +1,18 @@
-/* process_limits.c - see process_limits.h. */
+/* process_limits.c - raises and checks the daemon's resource limits. See process_limits.h. */
 #include "fs/daemon/process_limits.h"
 
 #include <pthread.h>
 #include <string.h>
 #include <sys/resource.h>
 
-/* Measured: 14 files a node when idle, 5 more for each thread that reads; 21 threads for five
- * nodes. */
+/* Resources required by the daemon and by each node. In measurements, an idle node used 14 open
+ * files and 5 more for each reading thread, and a store with five nodes used 21 threads. */
 #define FILES 64
 #define FILES_OF_NODE 32
 #define THREADS 16
 #define THREADS_OF_NODE 3
-#define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30) /* of addresses, most of which are never used */
+/* Address space, most of which is never touched. */
+#define MEMORY_BYTES (G_GUINT64_CONSTANT(1) << 30)
 #define MEMORY_BYTES_OF_NODE (100u << 20)
 
 static rlim_t raise_limit(int resource) {
@@ -33,7 +34,9 @@ static gpointer wait_for_all(gpointer gate) {
   return NULL;
 }
 
-/* The user's processes and the container's count, too: only a try tells. 0 or an errno. */
+/* Tests whether `wanted` threads can run at once by starting them. No single limit gives the
+ * answer, because the user's other processes and container limits count too. Returns 0 or an
+ * errno value. */
 static int try_threads(guint wanted) {
   g_autofree pthread_t *threads = g_new(pthread_t, wanted);
   pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;

@@ -1,7 +1,8 @@
-/* process_limits.h - what the system grants this process: open files, memory, threads.
+/* process_limits.h - checks the process's resource limits on open files, memory and threads.
  *
- * A limit that is too low shows late, as an error of whatever disk is used next. So it is looked at
- * first, and named. A limit of the sizes of files is no such one: it is a full disk to the store.
+ * A limit that is too low would otherwise appear much later, as a misleading error on whichever
+ * disk is accessed next. The limits are therefore checked at startup, and the error names the
+ * limit. The file size limit is not checked, because the store treats it like a full disk.
  */
 #pragma once
 
@@ -9,8 +10,9 @@
 
 G_BEGIN_DECLS
 
-/* Raises soft limits as far as that is allowed. FALSE: one is too low to serve a store of so many
- * nodes; *error (G_FILE_ERROR) names it. Before other threads are started. */
+/* Raises the soft limits as far as permitted. If a limit is still too low for a store with
+ * `nodes` nodes, returns FALSE and sets *error (G_FILE_ERROR) to a message that names the limit.
+ * Call this before starting other threads. */
 gboolean qfs_limits_prepare(guint nodes, GError **error);
 
 G_END_DECLS

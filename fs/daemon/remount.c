@@ -1,4 +1,4 @@
-/* remount.c - see remount.h. */
+/* remount.c - saves and recalls the options of a mount. See remount.h. */
 #include "fs/daemon/remount.h"
 
 #include "fs/util/shell.h"
@@ -15,7 +15,8 @@ static char *file_in(const char *store) {
   return g_build_filename(store, "options", NULL);
 }
 
-/* Of a mount over etcd. In another mount namespace the same path is another mountpoint. */
+/* Returns the directory that holds the saved options of an etcd mount. Its name includes the
+ * mount namespace, because the same path in another namespace is a different mount point. */
 static char *runtime_dir(const char *mountpoint) {
   g_autofree char *namespace = g_file_read_link("/proc/self/ns/mnt", NULL);
   g_autofree char *place = g_strconcat(mountpoint, " ", namespace, NULL);
@@ -28,7 +29,8 @@ gboolean qfs_mount_is_etcd(const QfsMount *mount) {
   return strcmp(mount->source, QFS_ETCD_SOURCE) == 0;
 }
 
-/* NULL: not known. */
+/* Returns the directory that holds the `options` and `lock` files of `mount`, or NULL if it is
+ * unknown. */
 static char *dir_of(const QfsMount *mount) {
   if (qfs_mount_is_etcd(mount) && mount->uid == geteuid())
     return runtime_dir(mount->path);
@@ -45,7 +47,8 @@ int qfs_remount_daemon(const QfsMount *mount) {
   return dir != NULL ? daemon_in(dir) : 0;
 }
 
-/* One option each; none if nothing is remembered. */
+/* Returns the saved options of a store, one per array element. The array is empty if none were
+ * saved. */
 static char **read_items(const char *store) {
   g_autofree char *path = file_in(store), *text = qfs_plain_read(path, OPTIONS_BYTES_MAX);
   return g_regex_split_simple("(?<!\\\\),", text != NULL ? text : "", G_REGEX_RAW, 0);
@@ -101,7 +104,7 @@ void qfs_remount_remember(const QfsOptions *options, const char *mountpoint) {
 void qfs_remount_forget(const char *mountpoint, int daemon) {
   g_autofree char *dir = runtime_dir(mountpoint), *options = file_in(dir),
                   *lock = g_build_filename(dir, "lock", NULL);
-  if (daemon_in(dir) != daemon) /* the next mount has it already */
+  if (daemon_in(dir) != daemon) /* A newer mount has already taken over the directory. */
     return;
   unlink(options);
   unlink(lock);
@@ -113,7 +116,8 @@ char *qfs_remount_options(const QfsMount *mount) {
   if (dir == NULL)
     return NULL;
   g_autofree char *path = file_in(dir), *store = qfs_options_escape("store=", mount->source);
-  /* Anybody can mount with any source: what another user has written there is not recommended. */
+  /* Any user can create a mount with any source directory, so options saved by another user are
+   * untrusted and are not suggested. */
   g_autofree char *others =
       mount->uid == geteuid() ? qfs_plain_read(path, OPTIONS_BYTES_MAX) : NULL;
   if (qfs_mount_is_etcd(mount))
@@ -131,7 +135,7 @@ char *qfs_remount_command_with(const QfsMount *mount, const char *options) {
   g_autofree char *word = qfs_shell_word(options != NULL ? options : unknown),
                   *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
-  /* it went with the mount */
+  /* The mount point may have been removed at unmount. */
   const gboolean is_missing = access(mount->path, F_OK) != 0 && errno == ENOENT;
   return g_strdup_printf("%s mount %s-o %s %s", program, is_missing ? "-c --remove " : "", word,
                          path);

@@ -1,8 +1,13 @@
-/* remount.h - how a mount whose daemon was killed is made again as it was.
+/* remount.h - saves the options of a mount so that it can be recreated after its daemon was
+ * killed.
  *
- * The options of the present mount are in the file `options` in the store's directory, as -o takes
- * them, and the file `lock` names its daemon. A mount over etcd has a directory of its own for
- * both, in /run/quorumfs or in the user's runtime directory. One thread at a time.
+ * The file `options` in the store's directory holds the options of the current mount in -o
+ * syntax, and the file `lock` holds the PID of its daemon. A mount of a store in etcd keeps both
+ * files in a directory of its own, below /run/quorumfs or the user's runtime directory.
+ *
+ * Errors: no function reports an error. An unreadable file is treated as missing information.
+ *
+ * Threading: only one thread at a time may call these functions.
  */
 #pragma once
 
@@ -11,28 +16,32 @@
 
 G_BEGIN_DECLS
 
-/* The options of the last mount that this one lacks, for -o; newly allocated. NULL: there are
- * none. */
+/* Returns the options that the previous mount of the store had and `options` lacks, as a newly
+ * allocated -o argument. Returns NULL if there are none. */
 char *qfs_remount_dropped(const QfsOptions *options);
-/* To be called while the store is locked. Where it fails, only the options will be missing. */
+/* Saves the options of this mount. Call this while the store is locked. A failure is only
+ * logged, and its only effect is that the options cannot be recalled. */
 void qfs_remount_remember(const QfsOptions *options, const char *mountpoint);
-/* The mount over etcd that process `daemon` served has ended: removes its directory. */
+/* Removes the saved options of an etcd mount that has ended, provided that they still belong to
+ * the process `daemon`. */
 void qfs_remount_forget(const char *mountpoint, int daemon);
 
+/* Returns TRUE if `mount` is a mount of a store in etcd. */
 gboolean qfs_mount_is_etcd(const QfsMount *mount);
-/* The process that serves `mount`, or did so last; 0: not known. Asks no daemon. */
+/* Returns the PID of the daemon that serves or last served `mount`, or 0 if it is unknown. No
+ * request is sent to the daemon. */
 int qfs_remount_daemon(const QfsMount *mount);
-/* For -o: what the last mount of `store` said of size=, history=, timeout= and
- * tombstone_grace=; newly
- * allocated, perhaps empty. */
+/* Returns the size=, history=, timeout= and tombstone_grace= options of the last mount of
+ * `store` as a newly allocated, possibly empty -o argument. */
 char *qfs_remount_limits(const char *store);
 
-/* For -o: the store of the dead mount `mount`, and the other options if the caller mounted it;
- * newly allocated. NULL: the store is not known. */
+/* Returns a newly allocated -o argument that recreates the dead mount `mount`. It names the
+ * store, and includes the other saved options only if the caller made that mount. Returns NULL
+ * if the store is unknown. */
 char *qfs_remount_options(const QfsMount *mount);
-/* The command for a shell; newly allocated. */
+/* Returns a newly allocated shell command that recreates `mount`. */
 char *qfs_remount_command(const QfsMount *mount);
-/* The same with what qfs_remount_options gave earlier. */
+/* Like qfs_remount_command, but uses `options` that qfs_remount_options returned earlier. */
 char *qfs_remount_command_with(const QfsMount *mount, const char *options);
 
 G_END_DECLS

@@ -1,3 +1,4 @@
+/* serve.c - the daemon's startup, signal handling and shutdown. See serve.h. */
 #include "fs/daemon/serve.h"
 
 #include "fs/cli/cli.h"
@@ -27,14 +28,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* How long closing may take to bring all replicas level; what is left is done at the next start. */
 #define DROPPED "without these options of the last mount: %s"
+/* Maximum time that closing the store may spend on bringing all replicas up to date. The
+ * remaining work is done at the next start. */
 #define SETTLE_MS 1500
-/* After a plain umount(8) the former daemon needs a moment to close the store, on a busy machine a
- * long one. */
+/* Maximum time to wait for the store's lock. After a plain umount(8), the previous daemon still
+ * has to close the store, which can take a long time on a busy machine. */
 #define LOCK_PATIENCE_US (20 * G_USEC_PER_SEC)
 #define LOOK_US (2 * G_USEC_PER_SEC)
-/* An end that was asked for and hangs is cut short: the store survives that by design. */
+/* A requested shutdown that takes longer than this is aborted. The store is designed to survive
+ * that. */
 #define END_PATIENCE_S 30
 
 typedef struct {
@@ -43,17 +46,19 @@ typedef struct {
   QfsDaemon *daemon;
   gboolean quiet;
   QfsWatcher watcher;
-  char *temporary; /* directory of an ephemeral store */
-  char *dropped;   /* options that the last mount had, and this one has not; or NULL */
-  mode_t umask;    /* the user's */
+  char *temporary; /* Temporary directory of an ephemeral store, or NULL. */
+  char *dropped;   /* Options that the previous mount had and this mount lacks, or NULL. */
+  mode_t umask;    /* The user's original umask. */
   QfsEngine *engine;
-  QfsMetricsHttp *metrics; /* NULL: not asked for */
-  gboolean held_up;        /* threads wait for disks that do not answer, and use all this */
+  QfsMetricsHttp *metrics; /* HTTP metrics server; NULL unless metrics= was given. */
+  /* Set if threads are still blocked on unresponsive disks after the engine was closed. They
+   * still use the daemon's state, so it must not be freed. */
+  gboolean held_up;
 
-  GRWLock lock; /* protects what is below */
-  QfsFs *fs;    /* NULL: not mounted yet, or no more */
+  GRWLock lock; /* Protects the following fields. */
+  QfsFs *fs;    /* The mounted file system; NULL before the mount and after the unmount. */
   QfsOwnMount own;
-  gboolean ending; /* a signal asked for the end */
+  gboolean ending; /* Set when a signal has requested shutdown. */
 } Serve;
 
 char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
@@ -119,7 +124,7 @@ static gboolean serve_metrics(Serve *serve, GError **error) {
          qfs_metrics_http_start(serve->metrics, metrics_text, serve, error);
 }
 
-/* What who mounts may not expect, a line each. */
+/* Returns notes and warnings about the store for the user who mounts it, one per line. */
 static char *describe_store(const Serve *serve) {
   QfsEngineStatus *status = qfs_engine_status(serve->engine);
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, serve->point->path);
@@ -166,10 +171,12 @@ static gboolean make_temporary(Serve *serve, GError **error) {
   return TRUE;
 }
 
-/* Runs the mount with standard error caught: libfuse and fusermount3 write there, and their lines
- * belong into the one line of our error. Newly allocated; "" when nothing was said. */
+/* Mounts the file system while capturing standard error. libfuse and fusermount3 print their
+ * errors there, and that text belongs in the daemon's own one-line error. Returns the newly
+ * allocated captured text, which may be empty. */
 static char *mount_and_listen(const QfsFsConfig *config, QfsFs **out_fs, GError **error) {
-  /* The fusermount3 of auto_unmount lives on, and must not keep our caller's pipe open. */
+  /* Use close-on-exec: with auto_unmount, fusermount3 keeps running and must not hold the
+   * caller's standard error pipe open. */
   int saved = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
   int heard = memfd_create("stderr", MFD_CLOEXEC);
   if (heard >= 0)
@@ -195,9 +202,9 @@ static gboolean prepare_mountpoint(Serve *serve, GError **error) {
   return prepared;
 }
 
-/* Who goes on writing where a killed daemon's mount is must not find the bare directory: the new
- * mount is made elsewhere and takes the place of the dead one in one step. Only root may do
- * that. */
+/* Returns a new temporary directory to mount on if the mount point holds a dead mount, and
+ * otherwise NULL. The new mount then replaces the dead one atomically, so a process that keeps
+ * writing never sees the underlying directory. Only root can do this. */
 static char *choose_passage(const Serve *serve, GError **error) {
   return serve->point->stale && geteuid() == 0 ? g_dir_make_tmp("quorumfs-mount-XXXXXX", error)
                                                : NULL;
@@ -272,8 +279,8 @@ static void unmount_store(Serve *serve) {
   qfs_fs_free(fs);
 }
 
-/* Where the store `dir` is mounted, as far as this process sees mounts; newly allocated, NULL:
- * nowhere. */
+/* Returns the newly allocated path of a live mount of the store `dir`, or NULL if this process
+ * sees no such mount. */
 static char *find_mount_of(const char *dir) {
   g_autoptr(GPtrArray) mounts = qfs_mounts_list();
   for (guint i = 0; i < mounts->len; i++) {
@@ -284,20 +291,23 @@ static char *find_mount_of(const char *dir) {
   return NULL;
 }
 
-/* The mount of a `quorumfs copy` does not count: it ends a moment after the command was killed. */
+/* Returns TRUE if the store `dir` is mounted. A temporary mount of `quorumfs copy` is ignored,
+ * because it disappears shortly after that command is killed. */
 static gboolean is_mounted(const char *dir) {
   g_autofree char *path = find_mount_of(dir);
   return path != NULL && !qfs_temporary_has(path);
 }
 
-/* The process that has the store, or had it last; 0: it is not known. */
+/* Returns the PID of the process that holds or last held the store's lock, or 0 if it is
+ * unknown. */
 static int holder_of(const char *store) {
   g_autofree char *path = store != NULL ? g_build_filename(store, "lock", NULL) : NULL;
   g_autofree char *holder = path != NULL ? qfs_plain_read(path, 31) : NULL;
   return holder != NULL ? atoi(holder) : 0;
 }
 
-/* The engine knows the process that has the store, and no mounts. */
+/* Extends the engine's error about a locked store with the mount point or with advice. The
+ * engine knows only the process that holds the lock, and nothing about mounts. */
 static void explain_lock(const char *store, GError *error) {
   g_autofree char *path = find_mount_of(store), *said = error->message;
   const int holder = holder_of(store);
@@ -311,23 +321,26 @@ static void explain_lock(const char *store, GError *error) {
                         said, holder, holder);
   else if (users != NULL)
     error->message = g_strdup_printf("%s, which was detached while in use by %s", said, users);
-  else if (holder > 0 && !qfs_process_is_dying(holder)) /* in another mount namespace */
+  /* The store is mounted in another mount namespace. */
+  else if (holder > 0 && !qfs_process_is_dying(holder))
     error->message = g_strdup_printf("%s; 'kill %d' unmounts it and ends it", said, holder);
   else
     error->message = g_steal_pointer(&said);
 }
 
-/* How long to wait for a port that is taken: umount(8) returns before the former daemon has given
- * it, and the store, back. */
+/* Returns how long to wait for a metrics port that is in use. Waiting is needed because
+ * umount(8) returns before the previous daemon has released the port and the store. */
 static gint64 port_patience_us(const char *store) {
-  if (store == NULL) /* no lock tells whether there is a former daemon */
+  /* Without a store directory, no lock file shows whether a previous daemon exists. */
+  if (store == NULL)
     return LOOK_US;
   const int pid = holder_of(store);
   const gboolean is_running = pid > 0 && (kill(pid, 0) == 0 || errno == EPERM);
   return is_running && !is_mounted(store) ? LOCK_PATIENCE_US : 0;
 }
 
-/* Before anything is made: a port that others have is a wrong option. */
+/* Binds the metrics port. This is done before anything is created, because a port that is in use
+ * counts as a usage error. */
 static gboolean listen_for_metrics(Serve *serve, GError **error) {
   const QfsOptions *options = serve->options;
   if (options->metrics_len == 0)
@@ -357,7 +370,8 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
   for (;;) {
     GError *failure = NULL;
     QfsEngine *engine = qfs_engine_open_embedded(config, key_changed, serve, &failure);
-    /* who keeps files open, or is stopped, may do so for long */
+    /* Stop waiting early if the previous daemon is stopped or its detached mount still has open
+     * files, because either can last indefinitely. */
     if (engine == NULL && g_get_monotonic_time() > look_us) {
       const int holder = holder_of(config->store);
       g_autofree char *users = qfs_mount_users_of(holder);
@@ -376,13 +390,14 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
   }
 }
 
-/* The exit status; *error when the start failed. */
+/* Opens, mounts and serves the store, and closes it after the unmount. Returns the exit status,
+ * and sets *error if the startup failed. */
 static int run(Serve *serve, GError **error) {
   if (!qfs_limits_prepare(serve->options->engine.nodes, error))
     return CLI_FAILED;
   if (!listen_for_metrics(serve, error))
     return CLI_USAGE;
-  /* A missing mountpoint is made before the store: what can't be made leaves no store behind. */
+  /* Create a missing mount point before the store, so that a failure leaves no new store behind. */
   if (serve->point->missing && !prepare_mountpoint(serve, error)) {
     qfs_mountpoint_withdraw(serve->point);
     return CLI_USAGE;
@@ -415,10 +430,11 @@ static int run(Serve *serve, GError **error) {
              serve->point->path);
     result = qfs_fs_run(serve->fs) == 0 ? CLI_OK : CLI_FAILED;
     qfs_daemon_ending(serve->daemon);
-    /* first of all: the next mount may want the port */
+    /* Release the metrics port first, because the next mount may be waiting for it. */
     g_clear_pointer(&serve->metrics, qfs_metrics_http_free);
     unmount_store(serve);
-    /* Before the store is closed: who waits for it finds the mountpoint gone, and makes it. */
+    /* Remove the mount point before closing the store. A new daemon that is waiting for the
+     * store's lock then finds the mount point missing and creates it again. */
     if (serve->point->remove)
       qfs_mountpoint_withdraw(serve->point);
     qfs_mountpoint_remove_marked(serve->point->path);
@@ -432,7 +448,7 @@ static int run(Serve *serve, GError **error) {
 }
 
 int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboolean quiet) {
-  static Serve serve; /* the signal thread waits with it until the process ends */
+  static Serve serve; /* Static because the signal thread uses it until the process exits. */
   sigset_t set;
   serve.options = options;
   serve.point = point;
@@ -440,8 +456,10 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   serve.quiet = quiet;
   qfs_log_init(daemon->pipe_fd < 0, point->path);
   g_rw_lock_init(&serve.lock);
-  signal(SIGXFSZ, SIG_IGN); /* a limit of file sizes is a full disk, and no end of the daemon */
-  /* Values of any mode are in the store: its files are for their owner only. */
+  /* Exceeding the file size limit must act like a full disk instead of killing the daemon. */
+  signal(SIGXFSZ, SIG_IGN);
+  /* The store contains files with arbitrary permissions, so its own files must be accessible
+   * only to their owner. */
   serve.umask = umask(077);
   if (chdir("/") != 0)
     g_warning("/: %s", g_strerror(errno));
@@ -453,7 +471,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   int status = run(&serve, &error);
   qfs_metrics_http_free(serve.metrics);
   qfs_temporary_remove(serve.temporary);
-  /* Told only now: who hears of a failure may try again at once. */
+  /* Report a failure only after cleaning up, because the caller may retry immediately. */
   if (error != NULL) {
     qfs_daemon_failed(daemon, status, error->message);
     g_error_free(error);

@@ -1,7 +1,12 @@
-/* serve.h - the daemon's life: opens the store, mounts it, serves until unmounted or told to end,
- * and takes everything down in the right order.
+/* serve.h - the main routine of the daemon.
  *
- * Threading: the main thread only. One call per process.
+ * The daemon opens the store, mounts it, serves requests until it is unmounted or receives a
+ * termination signal, and then shuts everything down in the right order.
+ *
+ * Errors: startup errors are reported through daemonize.h and result in a nonzero exit status.
+ *
+ * Threading: call these functions from the main thread only. A process may call qfs_serve only
+ * once.
  */
 #pragma once
 
@@ -11,17 +16,19 @@
 
 G_BEGIN_DECLS
 
-/* Serves `options` on `point` (both checked), reports through `daemon` when it serves or why not,
- * and returns the exit status after the unmount. A failed start leaves no mountpoint that was not
- * there. */
+/* Mounts the store described by `options` on `point`, both of which must have been validated.
+ * Reports the outcome of the startup through `daemon`, blocks until the store is unmounted, and
+ * returns the exit status. A failed startup removes any mount point that it created. */
 int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboolean quiet);
 
-/* The same, quietly, in a child that ends when this process does. Returns the exit status of the
- * start. *out_child is 0 if there is none. */
+/* Runs qfs_serve in quiet mode, in a child process that exits when this process does. Returns
+ * the exit status of the startup. *out_child receives the child's PID, or 0 if no child was
+ * started. */
 int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, pid_t *out_child);
 
-/* What is told to the user: "WHAT MOUNTPOINT", the store's directory and whether it is new, how to
- * unmount. Newly allocated. */
+/* Returns the newly allocated message that the user sees after mounting. It consists of `what`
+ * and the mount point, the store's directory and whether the store is new, and the command to
+ * unmount. */
 char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
                          gboolean is_new);
 

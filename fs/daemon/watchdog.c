@@ -1,4 +1,5 @@
-/* watchdog.c - see watchdog.h. */
+/* watchdog.c - the watchdog process, which aborts the FUSE connection when the daemon dies. See
+ * watchdog.h. */
 #include "fs/daemon/watchdog.h"
 
 #include "fs/daemon/remount.h"
@@ -18,16 +19,16 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The "abort" file of the connection, open for writing; -1: not within reach. It stays bound to
- * that connection: once that is gone a write does nothing, although another mount may bear its
- * number. */
+/* Opens the "abort" file of a FUSE connection for writing. Returns -1 if the file is
+ * inaccessible. The descriptor stays bound to this connection: after the connection has ended, a
+ * write has no effect, even if another mount reuses the device number. */
 static int open_abort(guint minor) {
   g_autofree char *name = g_strdup_printf("%u/abort", minor);
   g_autofree char *path = g_build_filename("/sys/fs/fuse/connections", name, NULL);
   int fd = open(path, O_WRONLY | O_CLOEXEC);
   if (fd >= 0 || errno != ENOENT)
     return fd;
-  /* Containers often have no fusectl mounted: root can reach it without mounting it. */
+  /* Containers often do not have fusectl mounted. Root can access it through a detached mount. */
   int context = fsopen("fusectl", FSOPEN_CLOEXEC);
   if (context < 0)
     return -1;
@@ -41,9 +42,9 @@ static int open_abort(guint minor) {
   return fd;
 }
 
-/* --- the watcher --- */
+/* --- the watchdog process --- */
 
-/* A message of one byte that carries a descriptor. */
+/* A one-byte socket message that carries a file descriptor. */
 typedef struct {
   struct msghdr header;
   struct iovec data;
@@ -70,7 +71,7 @@ static gboolean send_descriptor(int channel, int fd) {
   return sendmsg(channel, &parcel.header, MSG_NOSIGNAL) == 1;
 }
 
-/* -1: the sender closed the channel. */
+/* Receives a file descriptor from `channel`. Returns -1 if the sender closed the channel. */
 static int receive_descriptor(int channel) {
   Parcel parcel;
   parcel_init(&parcel);
@@ -135,7 +136,7 @@ gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at) {
   return ok;
 }
 
-/* --- what a watcher left --- */
+/* --- cleaning up when the watchdog was killed too --- */
 
 static void abort_connection(guint minor) {
   int fd = open_abort(minor);

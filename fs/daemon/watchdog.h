@@ -1,33 +1,41 @@
-/* watchdog.h - ends the kernel's side of a mount whose daemon was killed.
+/* watchdog.h - aborts the FUSE connection of a mount whose daemon was killed.
  *
- * A daemon killed in the middle of telling the kernel to forget a name has a thread that waits in
- * the kernel for a directory's lock; the lock's holder waits for the dead daemon; and that thread
- * keeps /dev/fuse open, so the kernel never ends the connection by itself: everyone in the mount
- * would hang, unkillable. The way out is the connection's "abort" file, on the fusectl file system
- * (mounted or, as root, without being mounted). Nothing here looks at a path inside a mount, so
- * nothing here can hang itself.
+ * If the daemon is killed while it is asking the kernel to invalidate a name, one of its threads
+ * may be waiting in the kernel for a directory lock. The process that holds the lock is in turn
+ * waiting for the dead daemon. The blocked thread keeps /dev/fuse open, so the kernel never ends
+ * the connection, and every process that uses the mount would hang and could not be killed.
+ *
+ * Writing to the connection's "abort" file on the fusectl file system breaks this deadlock. Root
+ * can reach that file even if fusectl is not mounted. This module never accesses a path inside a
+ * mount, so it cannot hang itself.
+ *
+ * Errors: without permission to open the abort file, these functions have no effect.
  */
 #pragma once
 
 #include <glib.h>
 #include <sys/types.h>
 
-/* A process that waits for the end of the thread that started it. At once, whatever ended the
- * daemon, it then ends the connection of its mount, and gives its port back; after an orderly
- * unmount it has nothing to do. It holds no other file open, and ends with its parent. */
+/* The watchdog, a child process that waits for the thread that started it to end. When the
+ * daemon exits for any reason, the watchdog immediately aborts the FUSE connection and releases
+ * the metrics port, and then exits. After an orderly unmount this has no effect. The watchdog
+ * keeps no other files open. */
 typedef struct {
-  pid_t process; /* <= 0: there is none */
+  pid_t process; /* PID of the watchdog; 0 or negative if there is none. */
   int channel;
 } QfsWatcher;
 
-/* Call from the main thread, before there are others and before anything of the store is open: a
- * process that is forked keeps what is mapped then, and with it the disk of a node in use. */
+/* Forks the watchdog. Call this from the main thread before other threads exist and before any
+ * file of the store is open. A forked process inherits the memory mappings, and those would keep
+ * a node's disk busy. */
 QfsWatcher qfs_rescue_start(void);
 
-/* Names the mount, by its minor device number, and the socket at which the daemon listens, -1:
- * none. FALSE: not possible here (no rights to the abort file), and the watcher has ended. */
+/* Passes the watchdog the mount to guard, identified by its minor device number, and the
+ * daemon's listening socket, or -1 if there is none. Returns FALSE if that is impossible,
+ * typically for lack of permission to open the abort file. The watchdog has then exited. */
 gboolean qfs_rescue_watch(QfsWatcher *watcher, guint minor, int listens_at);
 
-/* Frees every mount whose daemon is dying: for watchers that were killed too. Called by mount and
- * umount before they look at any mountpoint. Without the rights it does nothing. */
+/* Aborts the connection of every quorumfs mount whose daemon is dying, in case the watchdog was
+ * killed too. The mount and umount commands call this before they access any mount point.
+ * Without the necessary permissions it does nothing. */
 void qfs_rescue_mounts(void);

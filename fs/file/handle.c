@@ -1,10 +1,11 @@
-/* handle.c - see handle.h. */
+/* handle.c - the lifetime of open file handles, their pinned versions, and the storing of
+ * deferred creations and truncations. */
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
 
 #include <fcntl.h>
 
-/* --- life --- */
+/* --- Lifetime of a handle --- */
 
 QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind, int flags) {
   QfsHandle *handle = g_slice_new0(QfsHandle);
@@ -84,8 +85,7 @@ void qfs_handle_remove_orphan(QfsFs *fs, char *key) {
   g_free(key);
 }
 
-/* A creation that was never published and never will be: the name that the kernel knows is wrong.
- */
+/* Abandons a new file that was never stored, and drops the kernel's directory entry for it. */
 static void give_up_locked(QfsFs *fs, QfsInode *inode) {
   gsize dir_len;
   const char *name;
@@ -105,13 +105,14 @@ char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
       !qfs_key_is_in(inode->key, QFS_ORPHAN_DIR))
     return NULL;
   if (inode->nlookup > 0 && !g_atomic_int_get(&fs->closing))
-    return NULL;             /* an OPEN may be on its way, or O_PATH lead here */
-  char *orphan = inode->key; /* nobody can write to it any more */
+    return NULL; /* An OPEN may still arrive, or an O_PATH descriptor may refer to the inode. */
+  char *orphan = inode->key; /* No process can write to the unlinked file any more. */
   inode->key = NULL;
   return orphan;
 }
 
-/* The handle is gone for everybody. Lock held, released. */
+/* Removes a closed handle from its inode and releases its resources. Called with fs->lock held,
+ * which it releases. */
 static void finish_unlock(QfsFs *fs, QfsHandle *handle, GSList *pins) {
   QfsInode *inode = handle->inode;
   pins = qfs_meeting_closed_locked(fs, handle, pins);
@@ -143,11 +144,11 @@ void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
     finish_unlock(fs, handle, pins);
     return;
   }
-  g_assert(pins == NULL); /* writers pin nothing */
+  g_assert(pins == NULL); /* Only readers pin versions. */
   start_publication_unlock(fs, handle->inode, handle, NULL);
 }
 
-/* --- pins --- */
+/* --- Pinned versions --- */
 
 GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
   if (handle->pin != NULL)
@@ -156,7 +157,8 @@ GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins) {
   return pins;
 }
 
-/* H2: their truncations are published, and they must not truncate again. */
+/* Makes handles whose truncation is already stored write in place from now on, so that they do
+ * not truncate the file a second time. */
 static void end_replacing_locked(QfsInode *inode) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
@@ -170,10 +172,11 @@ GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, G
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
     if (handle->pinned && (handle->pin != NULL ? handle->pin->timestamp : 0) < since)
-      continue; /* it reads the value before */
+      continue; /* This reader is still reading the value that was replaced. */
     if (handle->pin != NULL && record != NULL &&
         qfs_object_equal(handle->pin->object, record->object)) {
-      qfs_record_unref(handle->pin); /* the object stays pinned */
+      /* Both versions have the same object, so the engine pin remains valid. */
+      qfs_record_unref(handle->pin);
       handle->pin = qfs_record_ref(record);
     } else {
       pins = qfs_handle_unpin_locked(handle, pins);
@@ -214,7 +217,7 @@ void qfs_fs_drop_pins(QfsFs *fs, GSList *pins) {
   g_slist_free(pins);
 }
 
-/* --- publication --- */
+/* --- Storing deferred creations and truncations --- */
 
 gboolean qfs_inode_owes_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
@@ -233,9 +236,11 @@ void qfs_inode_clear_debts_locked(QfsFs *fs, QfsInode *inode) {
 typedef struct {
   QfsFs *fs;
   QfsInode *inode;
-  QfsHandle *closing; /* its RELEASE; stays registered until the publication ended, so that others'
-                       * writes can still cancel its debt */
-  QfsCall *call;      /* referenced, or NULL */
+  /* The handle whose RELEASE started this publication, or NULL. It stays in inode->handles until
+   * the publication ends, so that a write through another handle can still cancel its deferred
+   * truncation. */
+  QfsHandle *closing;
+  QfsCall *call; /* A reference to the call that waits for the publication, or NULL. */
   guint64 generation;
   guint attempts;
 } Publication;
@@ -269,13 +274,15 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   qfs_inode_mutated_locked(fs, inode, request, pub->generation);
   if (status == QFS_STALE && inode->record != NULL && qfs_inode_owes_locked(inode) &&
       inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
-    /* Something submitted before the truncation came in between: build on that. */
+    /* A change that was submitted before the truncation has completed in the meantime. Retry the
+     * truncation on top of that version. */
     publication_submit_unlock(pub);
     qfs_fs_request_end(fs, request);
     return;
   }
   gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
-  if (status == QFS_OK || newer) { /* newer: published by somebody else since the open */
+  /* A version that another writer has stored since the open also cancels the deferred change. */
+  if (status == QFS_OK || newer) {
     qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
   } else if (pub->call != NULL) {
@@ -288,7 +295,8 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-/* All who truncated were root. */
+/* Returns TRUE if every handle with a deferred truncation was opened by root, in which case the
+ * set-id bits are preserved. */
 static gboolean keeps_setid_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
@@ -299,8 +307,9 @@ static gboolean keeps_setid_locked(const QfsInode *inode) {
 }
 
 void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write) {
-  /* The kernel took the file for a new one, and checked nothing. `quorumfs put` may have made it.
-   * For a shared store see fs/multihost/retry.c. */
+  /* The kernel believed that the file was new and checked no permissions on it, but `quorumfs
+   * put` may have created it meanwhile. QFS_WRITE_OWN guards against overwriting another user's
+   * file. A multi-host store makes its own check in fs/multihost/retry.c. */
   write->flags |= QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_shared ? QFS_WRITE_OWN : 0);
   write->number = inode->st_ino;
   write->attr = inode->attr;
@@ -310,7 +319,9 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
 static void publication_submit_unlock(Publication *pub) {
   QfsFs *fs = pub->fs;
   QfsInode *inode = pub->inode;
-  if (inode->key == NULL || !qfs_inode_owes_locked(inode)) { /* renamed over, or cancelled */
+  /* There is nothing to store if the file was replaced by a rename or the deferred change was
+   * cancelled. */
+  if (inode->key == NULL || !qfs_inode_owes_locked(inode)) {
     qfs_inode_clear_debts_locked(fs, inode);
     publication_end_unlock(pub);
     return;
@@ -325,7 +336,9 @@ static void publication_submit_unlock(Publication *pub) {
     request->flags |= QFS_WRITE_EXCLUSIVE;
     qfs_creation_describe_locked(fs, inode, request);
   } else if (inode->record != NULL && (!fs->is_shared || inode->mutations > 0)) {
-    /* Not against other hosts: one that keeps appending would keep the truncation out. */
+    /* Make the truncation conditional on the known version. On a multi-host store this is done
+     * only while a local change is in progress, because another host that keeps appending would
+     * otherwise prevent the truncation forever. */
     request->flags |= QFS_WRITE_IF_TIMESTAMP;
     request->if_timestamp = inode->record->timestamp;
   }
@@ -335,7 +348,9 @@ static void publication_submit_unlock(Publication *pub) {
   qfs_fs_submit_for(fs, inode, request);
 }
 
-/* Publishes what is owed: on behalf of a RELEASE, or of a call that needs it done first. */
+/* Starts storing the inode's deferred creation or truncation, on behalf of the closed handle
+ * `closing`, of a `call` that must wait for it, or of the timer if both are NULL. Releases
+ * fs->lock. */
 static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
                                      QfsCall *call) {
   Publication *pub = g_slice_new0(Publication);
@@ -351,7 +366,8 @@ static void start_publication_unlock(QfsFs *fs, QfsInode *inode, QfsHandle *clos
   publication_submit_unlock(pub);
 }
 
-/* Was it made, and nothing done with it for so long? */
+/* Returns TRUE if the file was created, is not stored yet, and has been inactive for
+ * QFS_CREATION_US. */
 static gboolean stays_empty_locked(QfsInode *inode) {
   const QfsHandle *handle = g_queue_peek_head(&inode->handles);
   return inode->pending && inode->blocked == 0 && inode->mutations == 0 && handle != NULL &&
@@ -388,7 +404,8 @@ void qfs_creation_publish_later_locked(QfsFs *fs) {
   qfs_timer_add(fs->timer, g_get_monotonic_time() + QFS_CREATION_US / 4, creations_due, fs);
 }
 
-/* H4. Lock held, released. */
+/* Starts the call, or parks it if a handle that was closed before the call arrived is still
+ * storing its deferred change. Releases fs->lock. */
 static void start_or_park_unlock(QfsCall *call) {
   const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
   if (oldest != NULL && oldest->closing <= call->last_closing) {
@@ -407,7 +424,8 @@ static void run_after_closings(QfsCall *call) {
 }
 
 void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
-  if (g_atomic_int_get(&call->fs->debts) == 0) { /* the usual case, without the lock */
+  /* Usually no handle has a deferred change, and the call can start without taking the lock. */
+  if (g_atomic_int_get(&call->fs->debts) == 0) {
     start(call);
     return;
   }

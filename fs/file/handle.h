@@ -1,28 +1,40 @@
-/* handle.h - open files: what an open writer owes, versions pinned by readers, publication. Who
- * waits for whom at open: readers_and_truncation.h.
+/* handle.h - open files: deferred creation and truncation, and the versions that readers pin.
+ *
+ * An open that creates or truncates a file can defer that change, so that other processes never
+ * see the file empty before its first write. To "publish" the change is to store it in the
+ * engine. readers_and_truncation.h describes how opens wait for each other.
  *
  * Invariants
- *   H1. A handle that opened with O_TRUNC, or created the file, `owes` a publication until some
- *       write carried it: its own first WRITE, anybody else's WRITE (which then replaces, as
- *       truncation came before it), an operation on its bytes (truncate, fallocate, its fsync), or
- *       RELEASE. A created file is also published by an operation that needs it to be there: a
- *       change of attributes or names, an O_RDWR open, the fsync of its directory. These leave a
- *       truncation owed: nobody may find the file empty for a chmod. A newer version from elsewhere
- *       (rpc), and a first WRITE that failed, cancel the debt.
- *   H2. A `replacing` handle's next WRITE is a REPLACE; later ones write in place. So is the first
- *       one of several that replace at the same time: the value is that of one of them. But who
- *       changes the file in place (appends, writes, truncates, allocates) after the truncation was
- *       published is not undone by it: then the handle writes in place, too. So does one
- *       that appends, or begins behind offset 0, after its truncation was published.
- *   H3. Only read(2) by a `pinned` handle sees the pinned version; a page fill (a READ without lock
- *       owner: mmap, page cache) always gets the newest, so cached pages never hold an old version
- *       on purpose. Its first read(2) pins anew what who opens the file then would get; a later
- *       pass pins the newest version. The pin ends when its sequential pass reached the end,
- *       reads elsewhere, or pauses for QFS_PIN_US.
- *   H4. The kernel sends RELEASE after close(2) has returned. A change that comes after that RELEASE
- *       waits until its publication has ended, whichever file it changes.
+ *   H1. A handle that created its file, or opened it with O_TRUNC, has a deferred change
+ *       (`owes`) until that change is published. It is published by the handle's first WRITE, by
+ *       another handle's WRITE (which then replaces the value, since the truncation came first),
+ *       by an operation on the data (truncate, fallocate, fsync of this handle), or by RELEASE.
+ *       A deferred creation is also published by any operation that needs the file to exist: a
+ *       change of attributes or names, an O_RDWR open, or an fsync of the directory. Those
+ *       operations leave a truncation deferred, so that a chmod never exposes an empty file. A
+ *       newer version from another source (rpc), or a failed first WRITE, cancels the deferred
+ *       change.
+ *   H2. The next WRITE of a `replacing` handle replaces the whole value, and later WRITEs modify
+ *       it in place. If several handles replace a file concurrently, the first WRITE of each
+ *       replaces the value, so the result comes from one of them. However, a handle never undoes
+ *       an in-place change (append, write, truncate, fallocate) that was made after its
+ *       truncation was published; it then writes in place too. After its truncation was
+ *       published, a handle also writes in place if it appends or starts at a nonzero offset.
+ *   H3. Only read(2) on a `pinned` handle sees the pinned version. A page fill (a READ without a
+ *       lock owner, for mmap or the page cache) always gets the newest version, so an old
+ *       version is never deliberately put into the page cache. The handle's first read(2) pins
+ *       the version that a new open would get at that time, and each later pass from offset 0
+ *       pins the newest version. The pin ends when the sequential pass reaches the end of the
+ *       file, reads at another offset, or pauses for QFS_PIN_US.
+ *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after that
+ *       RELEASE, to any file, waits until the closed handle's deferred change has been
+ *       published.
  *
- * Threading: fields by fs->lock; functions as named.
+ * Threading: fs->lock protects all fields that are not constant. Functions whose names end in
+ * _locked or _unlock are called with it held.
+ *
+ * Errors: a failed publication is reported to the call that needed it, or logged if there is
+ * none.
  */
 #pragma once
 
@@ -38,120 +50,155 @@ typedef enum {
 } QfsHandleKind;
 
 struct QfsHandle {
-  QfsInode *inode;    /* constant, referenced */
-  QfsHandleKind kind; /* constant */
-  int flags;          /* constant: of open(2) */
-  pid_t thread;       /* which opened it, or wrote last; 0: unknown */
-  gboolean cached;    /* constant: it reads and writes by way of the page cache */
-  gboolean truncates; /* constant: O_TRUNC, a replacing writer until its release */
-  /* O_TRUNC with O_RDWR, until the handle is used: open(2) may yet set the size to 0 */
+  QfsInode *inode;    /* The open file's inode, to which the handle holds a reference. */
+  QfsHandleKind kind; /* The access mode; constant. */
+  int flags;          /* The flags passed to open(2); constant. */
+  pid_t thread;       /* The thread that opened the handle or last wrote to it, or 0 if unknown. */
+  gboolean cached;    /* TRUE if reads and writes go through the page cache; constant. */
+  gboolean truncates; /* TRUE for a write-only handle opened with O_TRUNC; constant. */
+  /* TRUE from an open with O_RDWR and O_TRUNC until the handle's first use. During that time the
+   * kernel may still reset its cached size to 0. */
   gboolean is_opening;
-  gboolean follows; /* the kernel takes it for a handle of another inode (fs/inode/unlinked.h O2) */
-  QfsControlFile *control; /* constant, owned */
-  guint refs;              /* the kernel's and those of calls */
-  GList link;              /* in inode->handles until closed */
+  /* TRUE if the handle was redirected from a detached inode, with which the kernel still
+   * associates it (fs/inode/unlinked.h). */
+  gboolean follows;
+  QfsControlFile *control; /* The open control file, which the handle owns; constant. */
+  guint refs;              /* Number of references from the kernel and from calls. */
+  GList link;              /* Link in inode->handles until the handle is closed. */
 
-  gboolean owes; /* H1 */
-  /* wall clock of its open with O_TRUNC, which is the file's mtime until something is written; 0:
-   * none */
+  gboolean owes; /* TRUE while the handle's creation or truncation of the file is not stored yet. */
+  /* Wall-clock time of the open with O_TRUNC, or 0. It is reported as the file's mtime until
+   * something is written. */
   gint64 emptied_ns;
-  gboolean keeps_setid; /* ... which leaves set-id bits alone: root opened it */
-  gboolean replacing;   /* H2 */
-  gboolean first_write; /* the REPLACE is under way */
-  guint64 base;  /* timestamp of the newest version when its REPLACE was sent; 0: there was none */
-  guint64 begun; /* timestamp of what its REPLACE made; 0: none did */
-  gboolean failed;    /* the last REPLACE failed: the old value stays */
-  gboolean closed;    /* its RELEASE was read */
-  gboolean announced; /* ... and inode->blocked is held for its publication */
-  guint64 closing;    /* ... its number among those that were (H4) */
-  GList closing_link; /* ... in fs->closings */
-  guint flushes;      /* of a shared store: close(2) of it, or of a duplicate */
-  gint64 opened_us;   /* constant, monotonic */
+  /* TRUE if root opened the file, so that truncation preserves the set-id bits. */
+  gboolean keeps_setid;
+  gboolean replacing;   /* TRUE if the next WRITE replaces the whole value. */
+  gboolean first_write; /* TRUE while the WRITE that replaces the value is in progress. */
+  /* Timestamp of the newest version when the replacing WRITE was submitted, or 0 if there was no
+   * version. */
+  guint64 base;
+  /* Timestamp of the version that the replacing WRITE produced, or 0 if there is none yet. */
+  guint64 begun;
+  gboolean failed; /* TRUE if the last replacing WRITE failed, so that the old value remains. */
+  gboolean closed; /* TRUE once the handle's RELEASE has been read from the kernel. */
+  /* TRUE if the RELEASE has blocked the inode until the handle's deferred change is stored. */
+  gboolean announced;
+  guint64 closing;    /* Sequence number of the handle in fs->closings. */
+  GList closing_link; /* Link in fs->closings. */
+  /* On a multi-host store: number of close(2) calls on the descriptor and its duplicates. */
+  guint flushes;
+  gint64 opened_us; /* Monotonic time of the open; constant. */
 
-  /* readers_and_truncation.h */
-  gboolean kept;    /* M2: it stays open */
-  gboolean paused;  /* nobody waits for it until it writes */
-  guint64 writes;   /* its WRITEs that were read from the kernel */
-  gint64 active_us; /* its open, or its last READ by way of the page cache, or WRITE */
-  gint64 slept_us;  /* since when its thread has been seen asleep since then; 0: it was not */
-  /* processor time that its thread had had when it was looked at first since then; 0: it was not */
+  /* State that decides whether other opens wait for this handle (readers_and_truncation.h). */
+  /* TRUE if the handle is considered long-lived, so that opens no longer wait for it. */
+  gboolean kept;
+  gboolean paused; /* TRUE if opens do not wait for this handle until it becomes active again. */
+  guint64 writes;  /* Number of WRITE requests received for this handle. */
+  /* Monotonic time of the handle's open or of its latest unpinned READ or WRITE. */
+  gint64 active_us;
+  /* Time at which the handle's thread was first seen asleep after active_us, or 0. */
+  gint64 slept_us;
+  /* CPU time of the handle's thread when it was first sampled after active_us, or 0. */
   guint64 ran_ns;
-  /* M3: what its REPLACE has replaced, whole; an engine pin is held on its object. NULL: none is
-   *     known */
+  /* The complete version that this handle's first WRITE replaced, or NULL if none is known. New
+   * readers get this version while the handle is still writing. Its object is pinned in the
+   * engine. */
   QfsRecord *before;
-  gint64 begun_us;   /* ... when it did */
-  GList before_link; /* ... in fs->befores */
+  gint64 begun_us;   /* Monotonic time at which the replacing WRITE completed. */
+  GList before_link; /* Link in fs->befores. */
 
-  guint64 fills_at_open; /* page_cache.h: of a replacing writer */
+  /* For an O_TRUNC writer: value of inode->fills at the open (page_cache.h). */
+  guint64 fills_at_open;
 
-  gboolean pinned; /* H3 */
-  QfsRecord *pin;  /* NULL: pinned to "empty" */
+  gboolean pinned; /* TRUE if read(2) on this handle returns the version in `pin`. */
+  QfsRecord *pin;  /* The pinned version. NULL on a pinned handle stands for an empty file. */
   gint64 pin_until_us;
-  guint64 next_offset; /* where a sequential pass goes on */
-  gboolean has_read;   /* read(2) was answered: it is no longer one who opens the file */
+  guint64 next_offset; /* Offset at which a sequential read continues. */
+  gboolean has_read;   /* TRUE once a read(2) on this handle has completed. */
 
-  QfsRecord *seen;    /* read_version.h: what was read since offset 0, with O_DIRECT */
-  gboolean seen_more; /* ... and something else, too */
+  /* For O_DIRECT: the version that the last read at offset 0 used (fs/ops/read_version.h). */
+  QfsRecord *seen;
+  gboolean seen_more; /* TRUE if a later read used a version other than `seen`. */
 };
 
+/* Returns the handle of an open file without adding a reference. */
 static inline QfsHandle *qfs_handle_of(const struct fuse_file_info *fi) {
   return (QfsHandle *)(gsize)fi->fh;
 }
 
-/* Makes and registers a handle. */
+/* Creates a handle and adds it to inode->handles. qfs_handle_close releases the initial
+ * reference. */
 QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind, int flags);
 QfsHandle *qfs_handle_ref_locked(QfsHandle *handle);
 void qfs_handle_unref_locked(QfsFs *fs, QfsHandle *handle);
-/* The kernel let go of it, or never got it (`aborted`: nothing that it owes is published). */
+/* Closes a handle that the kernel has released, and starts storing its deferred creation or
+ * truncation. Pass aborted = TRUE if the kernel never received the handle; the deferred change
+ * is then discarded. Takes fs->lock. */
 void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted);
 
-/* The RELEASE of this handle was read from the kernel, and no later request yet: what it owes is
- * announced, so that whatever comes next waits for it. Called under the receive lock. */
+/* Records that the RELEASE for handle `fh` has been read from the kernel. If the handle has a
+ * deferred creation or truncation, later requests wait until it is stored. The session calls
+ * this before it reads the next request. */
 void qfs_handle_announce_release(QfsFs *fs, guint64 fh);
-/* So was a WRITE to it. */
+/* Records that a WRITE for handle `fh` has been read from the kernel. */
 void qfs_handle_announce_write(QfsFs *fs, guint64 fh);
-/* So was a question of `thread` about the file `ino`, which it may have open. */
+/* Records that a GETATTR or GETXATTR from `thread` for the file `ino` has been read from the
+ * kernel, so that the thread's handles on that file are not mistaken for idle ones. */
 void qfs_handle_announce_question(QfsFs *fs, fuse_ino_t ino, pid_t thread);
 
+/* Sets whether the handle has a deferred creation or truncation, and updates the mount's count
+ * of such handles. */
 void qfs_handle_set_owes_locked(QfsFs *fs, QfsHandle *handle, gboolean owes);
+/* Returns TRUE if a handle of the inode has a deferred creation or truncation that has not
+ * failed. */
 gboolean qfs_inode_owes_locked(const QfsInode *inode);
-/* No handle owes anything any more. */
+/* Clears the deferred creation or truncation of every handle of the inode. */
 void qfs_inode_clear_debts_locked(QfsFs *fs, QfsInode *inode);
 
-/* Ends the pinning of one handle; the result is to be given to qfs_fs_drop_pins after unlocking. */
+/* Unpins the handle's version and adds it to `pins`. Pass the returned list to qfs_fs_drop_pins
+ * after releasing fs->lock. */
 GSList *qfs_handle_unpin_locked(QfsHandle *handle, GSList *pins);
-/* The file was changed in place, which all are to see who read a version since `since` (0: all):
- * pinned is what it is now, or nothing where its bytes are elsewhere. */
+/* Makes an in-place change visible to readers whose pinned version has a timestamp of at least
+ * `since`; 0 selects all readers. Each such reader is pinned to the current version, or is
+ * unpinned if that version has a different object. Returns `pins` with the released versions
+ * added. */
 GSList *qfs_inode_renew_pins_locked(QfsFs *fs, QfsInode *inode, guint64 since, GSList *pins);
-/* `record` (NULL: none) becomes call->pin, without the lock if its object has to be pinned; then
- * everything is looked at again. Lock held. FALSE: held still, go on. TRUE: released, and the call
- * runs again. */
+/* Makes `record` (which may be NULL) the call's pinned version. Returns FALSE, with fs->lock
+ * still held, if no engine pin had to change. Otherwise releases the lock, updates the engine
+ * pins, runs the call again and returns TRUE. */
 gboolean qfs_call_pin_first_unlock(QfsCall *call, QfsRecord *record);
+/* Releases the engine pin and the reference of each record in `pins`, and frees the list. */
 void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
 
-/* After a request on it ended, or the kernel forgot it: what nobody has open any more is given up
- * (a creation), or, once it is forgotten, returned as the hidden key to remove. */
+/* Cleans up an inode that has no handles and no changes in progress. Call this after a request
+ * on the inode has completed or the kernel has forgotten it. A creation that was never stored is
+ * abandoned. For an unlinked file that the kernel has forgotten, returns the orphan key to pass
+ * to qfs_handle_remove_orphan; otherwise returns NULL. */
 char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode);
-/* Removes the hidden key of an unlinked file that nobody has open any more; takes `key` (NULL:
- * nothing). */
+/* Asynchronously removes the hidden key of an unlinked file that is no longer open. Takes
+ * ownership of `key`, and does nothing if it is NULL. */
 void qfs_handle_remove_orphan(QfsFs *fs, char *key);
 
-/* Makes `write` the one that creates the pending `inode`. */
+/* Adds the flags and attributes to `write` that make it create the file of the pending `inode`. */
 void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write);
-/* Created files that nobody has written to for QFS_CREATION_US are published empty: lock files, and
- * others that stay so. */
+/* Starts a timer that stores newly created files as empty files if they receive no write for
+ * QFS_CREATION_US. Lock files are a typical case. */
 void qfs_creation_publish_later_locked(QfsFs *fs);
 
-/* H4: the beginning of each operation that changes or syncs something. Calls `start` at once, or
- * parks the call until then. Takes the lock. */
+/* Starts an operation that changes or syncs something. Calls `start` once the deferred changes
+ * of all handles closed before this call have been stored, and parks the call until then. The
+ * caller must not hold fs->lock. */
 void qfs_call_start_change(QfsCall *call, QfsCallRun start);
 
 typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsPublish;
 
-/* The common beginning of an operation that names or changes `inode` (may be NULL): parks it while
- * the inode is blocked; then publishes what is owed (H1), parked meanwhile: all of it, or only the
- * creation of a file. Lock held. FALSE: held still, go on. TRUE: released, the call is parked, or
- * answered because the publication failed. */
+/* Prepares `inode` (which may be NULL) for an operation that looks it up or changes it. Parks
+ * the call while the inode is blocked. Then stores the deferred changes selected by `what`
+ * (none, only a creation, or all), again parking the call meanwhile.
+ *
+ * Returns FALSE, with fs->lock still held, if the caller may proceed. Returns TRUE, with the
+ * lock released, if the call was parked or has received an error reply because storing failed.
+ */
 gboolean qfs_call_settle_first_unlock(QfsCall *call, QfsInode *inode, QfsPublish what);
 
 G_END_DECLS

@@ -1,7 +1,8 @@
-/* page_cache.c - see page_cache.h. */
+/* page_cache.c - drops the kernel's cached pages, and delays requests that would make those
+ * pages inconsistent with the file size. */
 #include "fs/file/page_cache.h"
 
-/* P3: how often it is looked whether the thread that truncates has gone on. */
+/* Interval at which a waiting READ checks whether a truncating thread has processed its reply. */
 #define CUT_LOOK_US 1000
 
 void qfs_pages_fill_locked(QfsInode *inode) {
@@ -23,10 +24,13 @@ typedef struct {
   guint64 mark;
   QfsNotifyThen then;
   gpointer data;
-  QfsRecord *version; /* P6; or NULL */
+  /* Another host's version, whose size the kernel gets after the drop, or NULL. */
+  QfsRecord *version;
 } Drop;
 
-/* P6. Counting it as a fill first puts the drop of any later version behind it. */
+/* Raises the kernel's file size to that of `version` by storing the version's last byte in the
+ * page cache. The store is counted as a fill beforehand, so that any later version causes
+ * another drop after it. */
 static void grow(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   gsize len;
   const guint8 *tail = g_bytes_get_data(version->tail, &len);
@@ -89,13 +93,14 @@ gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode) {
   return TRUE;
 }
 
-/* P3: a truncation to less, until the kernel has cut the size as well. */
+/* A truncation that shrinks a file. It is tracked until the kernel has also reduced its cached
+ * size. */
 typedef struct {
-  const QfsCall *call; /* NULL: it was answered */
-  guint64 version;     /* that it takes the place of */
+  const QfsCall *call; /* The truncating call, or NULL once it has sent its reply. */
+  guint64 version;     /* Timestamp of the version that the truncation replaces. */
   pid_t by;
   gint64 answered_us;
-  guint64 ran_ns; /* qfs_thread_went_on */
+  guint64 ran_ns; /* CPU time sample for qfs_thread_went_on. */
 } Cut;
 
 static void cut_free(gpointer cut) {
@@ -111,8 +116,8 @@ static gboolean is_over(QfsFs *fs, Cut *cut, pid_t asking) {
                                g_get_monotonic_time() >= cut->answered_us + QFS_GOES_ON_MAX_US);
 }
 
-/* Forgets those that are over. What the call does may have to wait for the result; NULL: for
- * none. */
+/* Discards the truncations that the kernel has finished processing. Returns a remaining
+ * truncation that a page fill must wait for, or NULL. */
 static const Cut *look_at_cuts_locked(const QfsCall *call) {
   QfsInode *inode = call->inode;
   const Cut *awaited = NULL;
@@ -152,7 +157,8 @@ GSList *qfs_pages_cut_ends_locked(QfsCall *call) {
 }
 
 void qfs_pages_cached_write_locked(QfsCall *call) {
-  if (!call->fi.writepage) /* the kernel does not drop what it writes back */
+  /* The kernel does not drop a page during writeback, so writeback needs no tracking. */
+  if (!call->fi.writepage)
     call->inode->cached_write = call;
 }
 
@@ -173,7 +179,7 @@ gboolean qfs_pages_fill_waits_unlock(QfsCall *call) {
   if (!is_written && cut == NULL)
     return FALSE;
   if (call->waited)
-    call->waited = call->timed = FALSE; /* once more */
+    call->waited = call->timed = FALSE; /* Allow another timed wait. */
   qfs_call_park_locked(call, inode, cut != NULL && cut->call == NULL ? CUT_LOOK_US : 0);
   g_mutex_unlock(&call->fs->lock);
   return TRUE;

@@ -1,57 +1,57 @@
-/* page_cache.h - what the kernel caches of a file, its pages and its size, and the order in which they
- * change.
+/* page_cache.h - keeps the kernel's cached pages and file size consistent with the store.
  *
- * read(2) through the page cache takes a page first and looks at the size second. A page ends with
- * zeros where its version ended: with the size of a later one they look like bytes of the file. So
- * whoever changes the bytes of a file does this before the answer:
+ * A read(2) through the page cache first takes a page and then checks the file size. A page is
+ * padded with zeros after the end of its version, and with the size of a later version those
+ * zeros would look like file data. Each kind of change therefore follows its own protocol:
  *
- *   WRITE with a lock owner (O_WRONLY, O_DIRECT, O_APPEND), or a change that was found out later:
- *     Commit. Drop the pages, and wait for that. Only then tell the size: GETATTR and LOOKUP wait,
- *     READDIRPLUS leaves the attributes out, no READ waits. The drop waits for pages that READs
- *     fill, and voids answers about the size that are on their way.
- *   WRITE without a lock owner (O_RDWR, a mapping):
- *     Nothing. The kernel has the bytes in the page before its size grows. It may hold that page
- *     locked, so waiting for a drop would never end.
- *   Such a WRITE that fails:
- *     Drop its pages after the answer. The kernel takes them for stored, and would show everybody
- *     what the store does not have.
- *   open with O_TRUNC and O_WRONLY:
- *     The size is 0 for everybody until the first write, or the end, of that handle. The kernel
- *     sets it to 0 and empties the cache; told larger again, and then less, it would show pieces of
- *     both versions. stat(2) of others is told the size before, by an answer of which the kernel
- *     keeps nothing.
- *   SETATTR to less; open with O_TRUNC and O_RDWR:
- *     Pages are filled with the old version, or wait (P3). The answer sets the size and cuts the
- *     pages.
- *   SETATTR to more; fallocate:
- *     Nothing. Zeros are right there.
- *   `quorumfs put` and `delete`; unlink; rename over it:
- *     The inode goes on as the old version. The name gets another inode, with pages and a size of
- *     its own (fs/inode/unlinked.h).
+ * - WRITE with a lock owner (O_WRONLY, O_DIRECT, O_APPEND), or a change that is discovered
+ *   later. The daemon commits the change, drops the pages, waits for the drop, and only then
+ *   reports the new size. Meanwhile GETATTR and LOOKUP wait and READDIRPLUS omits the
+ *   attributes, but READ does not wait. The drop waits for pages that READs are filling, and
+ *   invalidates size replies that are in transit.
+ * - WRITE without a lock owner (O_RDWR or a mapping). No action is needed, because the kernel
+ *   puts the data into the page before it increases the size. The kernel may hold that page
+ *   locked, so waiting for a drop would deadlock.
+ * - A failed WRITE without a lock owner. The daemon drops the affected pages after the reply.
+ *   Otherwise the kernel would treat them as stored and show data that the store does not have.
+ * - An open with O_TRUNC and O_WRONLY. The kernel's size stays 0 until that handle's first write
+ *   or its close. The kernel sets the size to 0 and empties the cache; if it then received a
+ *   larger size followed by a smaller one, it would show parts of both versions. A stat(2) by
+ *   another process gets the previous size, in a reply that the kernel does not cache.
+ * - A SETATTR that shrinks the file, or an open with O_TRUNC and O_RDWR. Page fills either get
+ *   the old version or wait (P3). The reply sets the size and truncates the pages.
+ * - A SETATTR that extends the file, or fallocate. No action is needed, because zeros are the
+ *   correct data.
+ * - `quorumfs put` or `quorumfs delete`, unlink, or a rename over the file. The inode continues
+ *   to show the old version. The name gets a new inode with its own pages and size
+ *   (fs/inode/unlinked.h).
  *
- * So an open through the cache always keeps it. The kernel tells the rows apart by the lock owner:
- * read(2) and write(2) past the cache name one.
+ * As a result, a cached open can always keep the existing pages. The lock owner distinguishes
+ * the cases: the kernel sets it only for a read(2) or write(2) that bypasses the cache.
  *
  * Invariants
- *   P1. fills == clean_fills: no page is cached.
- *   P2. dropping == 0: no page is older than `record`.
- *   P3. The new, shorter version is not put into a page while the kernel may still take the file
- *       for longer: until the thread that truncates has been answered and has run. Several may
- *       truncate it at once, and one may do so again before this program has noticed that its
- *       former answer was taken: each of these calls counts on its own.
- *   P4. A page that write(2) has changed is in the cache before its WRITE comes, and is not taken
- *       for a dirty one. mmap(2) of a file that is open past the cache drops all pages. So if such
- *       a page is to be filled while its WRITE is under way, that READ waits for the WRITE, or the
- *       page would go on with what was there before.
- *   P5. What was stored to a mapping is written back at any time: also between the answer to an
- *       open with O_TRUNC and the moment when the kernel cuts its pages. So that WRITE makes no
- *       file longer, and comes before a truncation that is still owed.
- *   P6. A drop voids the answer to a GETATTR that waits for it, and sendfile(2) and mappings never
- *       ask. So after another host's change the kernel gets the last byte of the new tail, which
- *       raises its size. It finds a smaller size by a short READ. A version without a tail gets its
- *       size by the next GETATTR.
+ *   P1. If fills == clean_fills, no page is cached.
+ *   P2. If dropping == 0, no cached page is older than the inode's record.
+ *   P3. After a truncation, the shorter version is not put into a page while the kernel may
+ *       still have the old size. That lasts until the truncating thread has received its reply
+ *       and has run. Each truncation is tracked separately, because several threads may truncate
+ *       concurrently, and one thread may truncate again before the daemon notices that it has
+ *       processed the previous reply.
+ *   P4. A page that write(2) has modified is in the cache before its WRITE arrives, but is not
+ *       marked dirty. An mmap(2) of a file opened for direct I/O drops all pages. A READ that
+ *       refills such a page therefore waits for the WRITE in progress; otherwise the page would
+ *       keep the old data.
+ *   P5. The kernel may write back a mapped page at any time, even between the reply to an open
+ *       with O_TRUNC and its own truncation of the pages. Such a WRITE therefore never extends
+ *       the file, and is ordered before any deferred truncation.
+ *   P6. A drop invalidates the reply to a GETATTR that was waiting for it, and sendfile(2) and
+ *       mappings never ask for the size. After a change by another host, the daemon therefore
+ *       stores the last byte of the new version's inline tail in the page cache, which raises
+ *       the kernel's size. The kernel discovers a smaller size through a short READ. For a
+ *       version without a tail, the next GETATTR delivers the size.
  *
- * Threading: fs->lock, as named.
+ * Threading: functions whose names end in _locked or _unlock are called with fs->lock held. None
+ * of these functions can fail.
  */
 #pragma once
 
@@ -60,38 +60,47 @@
 
 G_BEGIN_DECLS
 
-/* A READ or WRITE through the cache: its pages stay there. */
+/* Records that a READ or WRITE is putting pages of this inode into the page cache. */
 void qfs_pages_fill_locked(QfsInode *inode);
-/* The kernel empties the cache when it takes the answer to an O_TRUNC open, thus before that
- * handle's first WRITE: so it needs no drop, if no page came between. */
+/* These functions are called at an open with O_TRUNC and before that handle's first WRITE. The
+ * kernel empties the page cache when it processes the reply to the open, so the WRITE needs no
+ * drop unless pages were cached in between. */
 void qfs_pages_truncating_open_locked(QfsHandle *handle);
 void qfs_pages_write_begins_locked(QfsHandle *handle);
 
-/* inode->record changed past the cache. FALSE: no page is cached. TRUE: they are being dropped;
- * then `then` (may be NULL) follows on the notification thread. */
+/* Drops the inode's cached pages after a change that bypassed the page cache. Returns FALSE if
+ * no page is cached. Otherwise returns TRUE, and the notification thread calls `then` (unless it
+ * is NULL) after the drop. */
 gboolean qfs_pages_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
-/* As now, whether pages are known to be cached or not; what was stored to mappings is written back
- * first. */
+/* Like qfs_pages_outdated_locked, but drops the pages even if none are known to be cached. The
+ * kernel first writes back any modified pages of mappings. */
 void qfs_pages_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
-/* P6: another host has made `version`. Drops the pages, and tells its size. */
+/* Drops the inode's cached pages after another host has written `version`, and then raises the
+ * kernel's file size to match that version. */
 void qfs_pages_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
-/* The call is about to ask for another size; ends: it was answered. The result is to be run after
- * unlocking. */
+/* Records that the call is about to set the file's size. If the file shrinks, page fills with
+ * the new version wait until the kernel has applied the new size. */
 void qfs_pages_cut_begins_locked(QfsCall *call, guint64 size);
+/* Records that a truncating call has sent its reply. Returns calls to pass to qfs_calls_run
+ * after releasing fs->lock. */
 GSList *qfs_pages_cut_ends_locked(QfsCall *call);
-void qfs_pages_forget_cuts(QfsInode *inode); /* it is about to be freed */
-/* P4: a WRITE through the cache is under way; ended. There is one at a time, as the kernel locks
- *     the inode for write(2). */
+/* Frees the truncation records of an inode that is about to be freed. */
+void qfs_pages_forget_cuts(QfsInode *inode);
+/* These functions record the start and the end of a WRITE through the page cache. An inode has
+ * at most one such WRITE at a time, because the kernel locks the inode during write(2). */
 void qfs_pages_cached_write_locked(QfsCall *call);
 void qfs_pages_cached_write_ended_locked(const QfsCall *call);
-/* P4: should a READ of these bytes wait? */
+/* Returns TRUE if the byte range overlaps a cached WRITE in progress, in which case a READ of
+ * the range must wait. */
 gboolean qfs_pages_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size);
-/* P3 and P4, for a READ that fills pages. Lock held. FALSE: held still, go on. TRUE: released, it
- * is parked. */
+/* Parks a READ that fills pages if it must wait for a truncation or for an overlapping cached
+ * WRITE. Returns TRUE if the call was parked and fs->lock was released, or FALSE if the lock is
+ * still held and the READ may proceed. */
 gboolean qfs_pages_fill_waits_unlock(QfsCall *call);
 
-/* The call is about to tell the inode's size and how many names it has. TRUE: that must wait, it is
- * parked. */
+/* Parks a call that is about to report the inode's size and link count, if an update of the
+ * kernel's caches must finish first. Returns TRUE if the call was parked. fs->lock remains held
+ * in both cases. */
 gboolean qfs_pages_call_waits_locked(QfsCall *call, QfsInode *inode);
 
 G_END_DECLS

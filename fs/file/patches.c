@@ -1,4 +1,4 @@
-/* patches.c - see patches.h. */
+/* patches.c - counts the patches of each chunk and compacts them in the background. */
 #include "fs/file/patches.h"
 #include "fs/file/handle.h"
 

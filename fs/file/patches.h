@@ -1,18 +1,22 @@
-/* patches.h - short writes within long files are stored as patches, and join their chunks later.
+/* patches.h - stores small writes to large files as patches, and compacts the patches later.
  *
- * A patch costs its own bytes (QFS_WRITE_PATCH). But it takes room beside its chunk, and each read of
- * the chunk has to fetch it. So this module remembers which chunks have patches, and bounds them:
+ * Writing a patch (QFS_WRITE_PATCH) costs only the bytes written. However, a patch takes disk
+ * space in addition to its chunk, and every read of the chunk must fetch it. This module
+ * therefore tracks which chunks have patches and enforces these limits:
  *
- *  J1. A chunk gets 16 patches at most. The next write stores the whole chunk.
- *  J2. A mount has 32,768 patches at most. Beyond that writes store whole chunks. So they do while a
- *      disk has less than 1 GiB free: patches must not take the room that their joins need.
- *  J3. When nobody has patched a file for a second, its patches are joined, one request at a time.
- *      Joins wait while disks are full. One that fails is not tried again.
+ *   J1. A chunk has at most 16 patches. The next write stores the whole chunk.
+ *   J2. A mount has at most 32,768 patches. Beyond that, writes store whole chunks. They also do
+ *       so while any disk has less than 1 GiB free, so that patches cannot use up the space
+ *       needed to compact them.
+ *   J3. When a file has received no patch for a second, its patches are compacted, one request
+ *       at a time. Compaction waits while disks are full.
  *
- * Only memory knows of patches. Those that a crash or an unmount leaves stay until their chunk is
- * written again. A shared store has none.
+ * Patches are tracked only in memory. A patch that is left by a crash or an unmount remains
+ * until its chunk is rewritten. A multi-host store does not use patches.
  *
- * Threading: fs->lock, as named.
+ * Errors: a failed compaction is not retried.
+ *
+ * Threading: functions whose names end in _locked require fs->lock.
  */
 #pragma once
 
@@ -20,15 +24,17 @@
 
 G_BEGIN_DECLS
 
+/* Creates the patch tracker for a mount. */
 QfsPatches *qfs_patches_new(QfsFs *fs);
-/* Before the inodes are freed. */
+/* Frees the tracker. Call this before the inodes are freed. */
 void qfs_patches_free(QfsPatches *patches);
 
-/* Sets QFS_WRITE_PATCH in a WRITE of `inode`, if J1 and J2 allow it. */
+/* Sets QFS_WRITE_PATCH in a WRITE request for `inode` if the write qualifies and the limits on
+ * patches and free space allow it. */
 void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write);
-/* That WRITE has succeeded, with or without the flag. */
+/* Updates the patch counts after a successful WRITE, whether or not it was stored as a patch. */
 void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsRequest *write);
-/* Unmounting: joins what can be joined within a second. */
+/* Compacts as many patches as possible within one second. This is part of the unmount. */
 void qfs_patches_join_all(QfsPatches *patches);
 
 G_END_DECLS

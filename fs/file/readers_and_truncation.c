@@ -1,4 +1,5 @@
-/* readers_and_truncation.c - see readers_and_truncation.h. */
+/* readers_and_truncation.c - makes readers and O_TRUNC writers of one file wait for each other
+ * at open, and keeps the replaced version available to readers. */
 #include "fs/file/readers_and_truncation.h"
 
 #include <fcntl.h>
@@ -136,7 +137,9 @@ static gboolean opposes(const QfsHandle *handle, gboolean writer) {
   return handle->truncates || handle->owes;
 }
 
-/* Has it done anything with the file since the call waits, or is it about to? A `>` whose only write is over has not: its value may be whole. */
+/* Returns TRUE if the handle has used the file since the call began to wait, or is about to. An
+ * O_TRUNC writer whose only write has finished does not count, because its value may be
+ * complete. */
 static gboolean has_moved(const QfsHandle *handle, const QfsCall *call) {
   if (handle->begun != 0 && handle->writes == 1)
     return FALSE;

@@ -1,29 +1,34 @@
-/* readers_and_truncation.h - readers and `>` (an open with O_TRUNC) at one file: who waits for whom
- * at open, and which version a reader gets.
+/* readers_and_truncation.h - coordinates readers with writers that open the same file with
+ * O_TRUNC, as the shell's `>` does.
  *
- * Nobody knows which write is the last one of a `>`. Its value is whole when the file is closed.
- * Until then it is half there, and who opens the file for reading gets the version before; unless
- * the writer keeps a log, whose lines all are to see.
+ * The daemon cannot know which write of a truncating writer is the last, so the new value is
+ * complete only when the file is closed. Until then, a process that opens the file for reading
+ * gets the previous version. The exception is a writer that keeps the file open, such as a
+ * logger, whose output must be visible to all readers.
  *
  * Invariants
- *   M1. Who opens a file waits for handles of the other sort: a reader for those that truncate, `>`
- *       for those that read by way of the page cache, which its truncation empties.
- *   M2. After QFS_OPEN_WAIT_US a handle is looked at. It is kept open (`kept`) if its thread
- *       sleeps, though this mount owes it no answer, or had processor time, and did nothing with
- *       the file meanwhile: nobody waits for it again, and what a `>` has written so far is the
- *       value. A thread without a processor is waited for, up to QFS_OPEN_WAIT_MAX_US: how busy the
- *       machine is decides nothing.
- *   M3. A `>` that goes on writing after its first write, is stopped, or gets no processor for so long, is still at work:
- *       the reader is given `before`. Else it is given no version older than the newest one that
- *       was there when it began to open the file.
- *   M4. `before` is given up QFS_BEFORE_US after it was replaced, and as soon as somebody else
- *       changes the file in place: then the handle is `kept`.
+ *   M1. An open waits for conflicting handles. A reader waits for truncating writers. A
+ *       truncating writer waits for readers that use the page cache, because the truncation
+ *       empties that cache.
+ *   M2. After QFS_OPEN_WAIT_US, the waiting open examines each conflicting handle. The handle is
+ *       considered long-lived (`kept`) if it has not used the file meanwhile and its thread has
+ *       either consumed CPU time or is asleep without waiting for this mount. No open waits for
+ *       such a handle again, and the data that it has written so far counts as the value. A
+ *       thread that is only waiting for a CPU is waited for, up to QFS_OPEN_WAIT_MAX_US, so that
+ *       system load does not affect the result.
+ *   M3. A truncating writer counts as still active if it continues to write after its first
+ *       write, is stopped, or gets no CPU during the whole wait. The reader then gets the
+ *       replaced version, `before`. In all other cases the reader gets a version at least as new
+ *       as the newest one at the start of its open.
+ *   M4. `before` is released QFS_BEFORE_US after it was replaced, or as soon as another handle
+ *       changes the file in place. The writer's handle then counts as long-lived.
  *
- * Where readers and writers of one key meet, readers go direct for a while, also when no writer is
- * open: the kernel sets the size to 0 at every O_TRUNC open, and a cached read(2) under way then
- * would see nothing.
+ * After readers and writers have conflicted on a file, new readers bypass the page cache for a
+ * while, even when no writer is open. The kernel sets the size to 0 at every open with O_TRUNC,
+ * so a concurrent cached read(2) would see an empty file.
  *
- * Threading: fs->lock, as named.
+ * Threading: functions whose names end in _locked or _unlock are called with fs->lock held. None
+ * of these functions can fail.
  */
 #pragma once
 
@@ -31,30 +36,40 @@
 
 G_BEGIN_DECLS
 
-/* M1: must this open wait? Queues it if so: first come, first served, or one sort would keep the
- *     other out. */
+/* Returns TRUE if this open must wait for conflicting handles or for earlier conflicting opens,
+ * and adds it to the inode's queue in that case. Opens are served in order of arrival, so that
+ * neither readers nor writers starve. */
 gboolean qfs_meeting_waits_locked(QfsCall *call);
-/* It waits at this inode no more. Run the result after unlocking. */
+/* Removes the call from its inode's queue of waiting opens. Returns calls to pass to
+ * qfs_calls_run after releasing fs->lock. */
 GSList *qfs_meeting_leave_locked(QfsCall *call);
-/* M2, for an open that has waited. Takes the lock. */
+/* Examines the handles that an open has been waiting for, and marks the idle ones so that opens
+ * stop waiting for them. Reads /proc and takes fs->lock. */
 void qfs_meeting_look(QfsCall *call);
-/* Is some replacing writer open, a publication owed, or was it so lately? */
+/* Returns TRUE if the inode has an open O_TRUNC writer or a deferred creation or truncation, or
+ * if readers and writers conflicted on it recently. */
 gboolean qfs_inode_is_contended_locked(const QfsInode *inode);
 
-/* What is shown to who opens the file: *out_record, borrowed, NULL: an empty one. FALSE: that is
- * half there, and no version before it is known. */
+/* Stores in *out_record the version that a new reader should see. The record is borrowed, and
+ * NULL stands for an empty file. Returns FALSE if that version is only partly written and no
+ * complete earlier version is known. */
 gboolean qfs_meeting_whole_locked(const QfsInode *inode, QfsRecord **out_record);
-/* The call is about to send the first WRITE of its `>`. FALSE: held still, go on. TRUE: released,
- * the call runs again. */
+/* Pins the last complete version before the first WRITE of an O_TRUNC writer replaces it.
+ * Returns TRUE if fs->lock was released and the call runs again, or FALSE if the lock is still
+ * held and the caller may proceed. */
 gboolean qfs_meeting_replace_first_unlock(QfsCall *call);
-/* It was carried out. */
+/* Records that the first WRITE of an O_TRUNC writer has succeeded, and keeps the replaced
+ * version for readers. */
 void qfs_meeting_replaced_locked(QfsCall *call, const QfsRequest *request);
-/* The handle did something with the file. */
+/* Records that the handle has just used the file. */
 void qfs_meeting_active_locked(QfsHandle *handle);
-/* M4: somebody changed the file in place; the handle is `kept` from now on; it was closed. They
- * return `pins` with what qfs_fs_drop_pins gets after unlocking. */
+/* Releases the replaced versions that O_TRUNC writers keep for readers, after the file was
+ * changed in place. Like the next two functions, this returns `pins` with the released versions
+ * added; pass that list to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_meeting_changed_locked(QfsFs *fs, QfsInode *inode, GSList *pins);
+/* Marks the handle as long-lived and releases the replaced version that it keeps for readers. */
 GSList *qfs_meeting_keep_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
+/* Releases the replaced version that a closed handle kept for readers. */
 GSList *qfs_meeting_closed_locked(QfsFs *fs, QfsHandle *handle, GSList *pins);
 
 G_END_DECLS

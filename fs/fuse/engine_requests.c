@@ -1,5 +1,5 @@
-/* engine_requests.c - requests to the engine, and what all operations share: the time, whether
- * writes are possible, messages. */
+/* engine_requests.c - submits requests to the engine, and provides the clock, the quorum check
+ * and the failure log that all operations share. */
 #include "fs/fuse/fs_private.h"
 #include "fs/inode/path.h"
 #include "fs/multihost/retry.h"

@@ -1,16 +1,22 @@
-/* fs_private.h - what the files behind fs.h share: the mount object and the rules of its one lock.
+/* fs_private.h - the mount object, its lock, and the helpers shared by the implementation of
+ * fs.h.
  *
  * Invariants
- *   F1. fs->lock guards every inode, handle, parked call and the tables. It is never held across
- *       an engine call, a FUSE reply or a kernel notification, and nothing blocks under it.
- *       Calls that take only a leaf lock are allowed: `current_us`, a shared engine's pins.
+ *   F1. fs->lock protects all inodes, handles, parked calls and inode tables. It is never held
+ *       across an engine call, a FUSE reply or a kernel notification, and no thread blocks while
+ *       holding it. Engine functions that take only a leaf lock are exempt: `current_us`, and
+ *       the pin functions of the multi-host engine.
  *   F2. Every engine request is counted in `in_flight` from before its submission until its
- *       `done` has returned; the QfsFs outlives them.
- *   F3. A kernel notification is sent by a notification thread only (notify.h), and the only
- *       answers that wait for one are those of notify.h N2.
+ *       `done` callback has returned. The QfsFs outlives all such requests.
+ *   F3. A kernel notification that can block is sent only by a notification thread. Rule N2 in
+ *       notify.h lists the only replies that may wait for a notification.
  *
- * Threading: lock order is fs->lock alone; calls_lock, the timer's and the notifiers' locks are
- * leaves.
+ * Threading: fs->lock is the outermost lock. calls_lock and the locks of the timer and the
+ * notification queues are leaves. A function whose name ends in _locked requires fs->lock. A
+ * function whose name ends in _unlock is called with fs->lock held and may release it, as its
+ * comment describes.
+ *
+ * Errors: an engine request reports its outcome as a QfsStatus in the request.
  */
 #pragma once
 
@@ -38,31 +44,37 @@ typedef struct QfsMarks QfsMarks;
 typedef struct QfsWalks QfsWalks;
 
 #define QFS_CONTROL_NAME ".quorumfs"
-/* As a `since_us`: what the listener was told so far is new enough. */
+/* A value for `since_us` that accepts any state which includes the changes reported by other
+ * hosts so far. */
 #define QFS_SINCE_ANY 1
-/* Caches are dropped by what changes, never by age. A shared store: fs/multihost/validity.h. */
+/* Timeout for the kernel's entry and attribute caches. It is long because every change
+ * invalidates these caches explicitly. A multi-host store uses the shorter timeouts of
+ * fs/multihost/validity.h. */
 #define QFS_CACHE_SECONDS 3600.0
-/* fs/file/readers_and_truncation.h: how long an open waits for readers or for `>` until it looks at them,
- * ... */
+/* How long an open waits for conflicting readers or O_TRUNC writers before it checks whether
+ * they are idle (fs/file/readers_and_truncation.h). */
 #define QFS_OPEN_WAIT_US 20000
-/* ... and at most. */
+/* Maximum time that an open waits for conflicting readers or O_TRUNC writers. */
 #define QFS_OPEN_WAIT_MAX_US G_USEC_PER_SEC
-/* Readers, and creators of a file that is empty so far, are not passed by before they paused for so
- * long. */
+/* A reader, or the creator of a file that is still empty, must be inactive for this long before
+ * a waiting open may treat it as idle. */
 #define QFS_ACTIVE_US 100000
-/* How long the version before a `>` is kept for who opens the file. */
+/* How long the version that an O_TRUNC writer replaced is kept for new readers while the writer
+ * is still open. */
 #define QFS_BEFORE_US (10 * G_USEC_PER_SEC)
-/* How long a direct reader keeps its version without reading on. */
+/* How long a reader that bypasses the page cache keeps its pinned version between two reads. */
 #define QFS_PIN_US G_USEC_PER_SEC
-/* So long a created file may be open without a write before it is stored empty. */
+/* How long a newly created file may stay open without a write before it is stored as an empty
+ * file. */
 #define QFS_CREATION_US G_USEC_PER_SEC
-/* Readers and replacing writers met at this inode: for so long its readers are direct and pinned.
- */
+/* After readers and O_TRUNC writers have conflicted on an inode, new readers bypass the page
+ * cache and pin a version for this long. */
 #define QFS_CONTENDED_US G_USEC_PER_SEC
-/* Largest WRITE and, as st_blksize, what cp and cat use. */
+/* Maximum size of a WRITE request in bytes. It is also reported as st_blksize, which cp and cat
+ * use as their buffer size. */
 #define QFS_MAX_WRITE 1048576
 
-/* Nodes of the past have this bit in their number (fs/history/history.h). */
+/* This bit is set in the FUSE node IDs of files in snapshots (fs/history/history.h). */
 #define QFS_PAST_INO (G_GUINT64_CONSTANT(1) << 63)
 static inline gboolean qfs_is_past_ino(fuse_ino_t ino) {
   return (ino & QFS_PAST_INO) != 0;
@@ -73,13 +85,14 @@ struct QfsFs {
   QfsEngine *engine;
   QfsControl *control;
   struct fuse_session *se;
-  struct fuse_lowlevel_ops living_ops; /* for all nodes but those of the past */
+  /* Operation handlers for all inodes that are not in a snapshot. */
+  struct fuse_lowlevel_ops living_ops;
   QfsPastNodes *past;
   QfsSession *session;
   QfsTimer *timer;
   QfsNotify *notify;
   char *mountpoint;
-  QfsOwnMount own; /* constant once mounted */
+  QfsOwnMount own; /* Identity of this mount; constant once mounted. */
   guint threads;
   uid_t uid;
   gid_t gid;
@@ -87,104 +100,143 @@ struct QfsFs {
   gpointer ready_data;
   gint64 mounted_ns;
 
+  /* A field whose comment begins with "Under lock" is protected by this mutex. */
   GMutex lock;
-  GHashTable *by_ino; /* lock: fuse_ino_t -> QfsInode */
-  GHashTable *by_key; /* lock: key -> QfsInode that has that name now */
-  GHashTable *
-      by_link; /* lock: name -> QfsInode with a key of its own to which it leads: fs/inode/links.h */
-  GHashTable *by_number; /* lock: number -> QfsInode of a directory: fs/inode/path.h */
-  guint64 next_ino;      /* lock */
-  guint64 next_orphan;   /* lock */
-  guint64 generation;   /* lock: raised when a record may have changed behind an answer under way */
-  gint64 last_birth_ns; /* lock: birth times are unique */
-  GQueue pending;       /* lock: of QfsInode: created, not yet published */
-  GQueue closings;      /* lock: of QfsHandle: closed, and being published; oldest first */
-  guint64 last_closing; /* lock: the number of the newest one (fs/file/handle.h H4) */
-  gboolean creations_armed; /* lock: a timer looks for those that stay empty */
-  GQueue dirty_dirs; /* lock: directories whose times are not yet stored; each holds a reference */
-  GQueue crowd; /* lock: of QfsInode: files that the kernel knows, by age (fs/inode/eviction.h) */
-  guint cached_names;   /* constant: how many of them it may know */
-  gboolean flush_armed; /* lock: the timer that stores them runs */
-  gboolean root_stored; /* lock */
-  QfsPatches *patches;  /* constant */
-  /* lock: of QfsInode whose atime is not yet stored (fs/inode/atime.h); each holds a reference */
+  GHashTable *by_ino; /* Under lock: maps a fuse_ino_t to its QfsInode. */
+  GHashTable *by_key; /* Under lock: maps a key to the QfsInode that currently has that name. */
+  GHashTable
+      *by_link; /* Under lock: maps the name of a hard link to its QfsInode (fs/inode/links.h). */
+  /* Under lock: maps a directory's number to its QfsInode (fs/inode/path.h). */
+  GHashTable *by_number;
+  /* Under lock: next node ID for an inode that cannot use its file number as its ID. */
+  guint64 next_ino;
+  guint64 next_orphan; /* Under lock: next number for the hidden key of an unlinked open file. */
+  /* Under lock: a counter that is incremented whenever a record may have changed in a way that
+   * an outstanding engine request might not see. */
+  guint64 generation;
+  /* Under lock: the last birth time assigned to a file, kept so that birth times are unique. */
+  gint64 last_birth_ns;
+  GQueue pending; /* Under lock: the inodes of files that were created but are not stored yet. */
+  /* Under lock: the closed handles whose deferred creation or truncation is being stored, oldest
+   * first. */
+  GQueue closings;
+  /* Under lock: sequence number of the handle that was added to `closings` last. */
+  guint64 last_closing;
+  /* Under lock: TRUE while a timer is set to store new files that have stayed empty. */
+  gboolean creations_armed;
+  /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
+   * each. */
+  GQueue dirty_dirs;
+  /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/eviction.h). */
+  GQueue crowd;
+  guint cached_names; /* Maximum number of files that the kernel may cache; constant. */
+  /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
+  gboolean flush_armed;
+  gboolean root_stored; /* Under lock: TRUE once the root directory has a record in the store. */
+  QfsPatches *patches;  /* Tracks the chunks that have patches. The pointer is constant. */
+  /* Under lock: the inodes whose atime is not stored yet (fs/inode/atime.h). The queue holds a
+   * reference to each. */
   GQueue read_inodes;
-  guint atimes_in_flight;           /* lock */
-  gboolean atimes_armed;            /* lock: the timer that stores them runs */
-  gint64 atimes_until_us;           /* constant once closing */
-  gboolean atime_files, atime_dirs; /* constant */
-  GQueue dir_handles;               /* lock: open directories */
-  /* lock: of QfsHandle: those with a `before`, by begun_us (fs/file/readers_and_truncation.h) */
+  guint atimes_in_flight; /* Under lock: number of atime updates in progress. */
+  gboolean atimes_armed;  /* Under lock: TRUE while a timer is set to store atimes. */
+  gint64 atimes_until_us; /* Deadline for storing atimes during unmount; constant once set. */
+  /* Whether atime is maintained for files and for directories; constant. */
+  gboolean atime_files, atime_dirs;
+  GQueue dir_handles; /* Under lock: the handles of all open directories. */
+  /* Under lock: the O_TRUNC handles that keep the replaced version for readers, ordered by
+   * begun_us (fs/file/readers_and_truncation.h). */
   GQueue befores;
-  gboolean befores_armed; /* lock: the timer that gives them up runs */
-  QfsInode *root;         /* constant */
+  /* Under lock: TRUE while a timer is set to release the replaced versions that `befores` keeps. */
+  gboolean befores_armed;
+  QfsInode *root; /* Inode of the root directory. The pointer is constant. */
 
-  gboolean is_shared;  /* constant: other hosts change the store, too. Only then these are used: */
-  QfsMarks *marks;     /* lock: fs/multihost/validity.h */
-  QfsWalks *walks;     /* lock: fs/multihost/path_walk.h */
-  GHashTable *by_file; /* lock: number -> QfsInode: fs/multihost/relocate.h V1 */
-  GQueue moves;        /* lock: fs/multihost/relocate.h V4, oldest first */
-  GQueue followed;     /* lock: requests under way, oldest first (fs/multihost/retry.h) */
-  GQueue lock_owners;  /* lock: who may have a lock on a file (fs/ops/lock.h) */
+  /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group
+   * of fields is used only for such a store. */
+  gboolean is_shared;
+  QfsMarks *marks; /* Under lock: records when each key last changed (fs/multihost/validity.h). */
+  /* Under lock: the current system call of each client thread (fs/multihost/path_walk.h). */
+  QfsWalks *walks;
+  /* Under lock: maps a file's number to its QfsInode (fs/multihost/relocate.h). */
+  GHashTable *by_file;
+  /* Under lock: recent renames and removals, oldest first (fs/multihost/relocate.h). */
+  GQueue moves;
+  /* Under lock: outstanding engine requests, oldest first (fs/multihost/retry.h). */
+  GQueue followed;
+  GQueue lock_owners; /* Under lock: the lock owners that may hold a file lock (fs/ops/lock.h). */
 
   GMutex calls_lock;
-  GQueue calls; /* calls_lock: every QfsCall alive */
+  GQueue calls; /* Under calls_lock: every QfsCall that has not ended. */
 
-  guint protocol_minor; /* constant after INIT: of the kernel's FUSE protocol */
-  /* transport.h; constant once INIT is answered */
-  gint init_answered; /* atomic */
+  guint protocol_minor; /* Minor version of the kernel's FUSE protocol; constant after INIT. */
+  /* State of the FUSE transport (transport.h). These fields are constant after the reply to
+   * INIT. */
+  gint init_answered; /* Atomic: set when the reply to INIT is sent. */
   gboolean wants_uring;
-  struct QfsUring *uring;    /* atomic */
-  const char *without_uring; /* why */
-  gint debts;             /* atomic, written under `lock`: handles that owe (fs/file/handle.h H1) */
-  gint in_flight;         /* atomic */
-  gint closing;           /* atomic: no new publication is waited for */
-  gint is_tight;          /* atomic: see qfs_fs_is_tight */
-  gint is_spacious;       /* atomic: each disk had 1 GiB free at the last qfs_fs_may_write */
-  gint64 quorum_until_us; /* atomic by calls_lock: a quorum was seen less than 10 ms ago */
-  gint64 warned_second;   /* calls_lock: rate limit of the log */
+  struct QfsUring *uring;    /* Atomic: the io_uring queues, or NULL if only /dev/fuse is used. */
+  const char *without_uring; /* The reason why io_uring is not used, or NULL. */
+  /* Atomic, written under `lock`: number of handles with a deferred creation or truncation
+   * (fs/file/handle.h). */
+  gint debts;
+  gint in_flight; /* Atomic: number of outstanding engine requests. */
+  gint closing;   /* Atomic: set when the unmount begins. */
+  gint is_tight;  /* Atomic: the store is low on space; see qfs_fs_is_tight. */
+  /* Atomic: every disk had at least 1 GiB free when qfs_fs_may_write last checked. */
+  gint is_spacious;
+  /* Under calls_lock: until this time, qfs_fs_may_write assumes without checking that a quorum
+   * is available. */
+  gint64 quorum_until_us;
+  /* Under calls_lock: the second in which `warned` warnings were counted, for rate limiting of
+   * the log. */
+  gint64 warned_second;
   guint warned;
 };
 
-/* Wall clock in ns. */
+/* Returns the wall-clock time in nanoseconds. */
 gint64 qfs_fs_now_ns(void);
-/* As now, but never the same twice. Takes no lock: lock held by the caller. */
+/* Returns a birth time for a new file: the wall-clock time in nanoseconds, adjusted so that no
+ * value is returned twice. */
 gint64 qfs_fs_birth_ns_locked(QfsFs *fs);
 
-/* Submits; `request->done` must end with qfs_fs_request_end, its last touch of fs. Fills now_ns if
- * it is 0. */
+/* Submits a request to the engine, setting request->now_ns first if it is 0. The callback
+ * request->done must finish by calling qfs_fs_request_end, and must not use `fs` afterwards. */
 void qfs_fs_submit(QfsFs *fs, QfsRequest *request);
+/* Frees a completed request and removes it from the count of outstanding requests. */
 void qfs_fs_request_end(QfsFs *fs, QfsRequest *request);
-/* As qfs_fs_submit, of a request that is meant for the file of `inode` (may be NULL). */
+/* Like qfs_fs_submit, for a request that is addressed to the file of `inode` (which may be
+ * NULL). On a multi-host store, the request is retried if that file has moved. */
 void qfs_fs_submit_for(QfsFs *fs, QfsInode *inode, QfsRequest *request);
-/* May an answer be remembered that was asked for at `generation`? A shared store has marks of
- * single keys instead (fs/multihost/validity.h). */
+/* Returns TRUE if the result of a request that was submitted at `generation` may be cached. This
+ * is always TRUE for a multi-host store, which tracks changes per key instead
+ * (fs/multihost/validity.h). */
 static inline gboolean qfs_fs_is_certain_locked(const QfsFs *fs, guint64 generation) {
   return generation == fs->generation || fs->is_shared;
 }
 
-/* Are writes possible? Remembers a yes for 10 ms, never a no. */
+/* Returns TRUE if the engine has a quorum and can accept writes. A positive result is cached for
+ * 10 ms; a negative result is never cached. */
 gboolean qfs_fs_may_write(QfsFs *fs);
-/* So many disks are full, or nearly, that a write may be refused: a new file is then stored by its
- * open(2), since a shell does not look at what close(2) returns. As of the last qfs_fs_may_write.
- * (There is always space to empty a file that was there.) */
+/* Returns TRUE if, at the last qfs_fs_may_write, enough disks were full or nearly full that a
+ * write may be refused. In that case open(2) stores a new file immediately, because a shell
+ * ignores errors from close(2). Truncation can still be deferred, since there is always space to
+ * empty an existing file. */
 static inline gboolean qfs_fs_is_tight(QfsFs *fs) {
   return g_atomic_int_get(&fs->is_tight);
 }
 
-/* One line for a request that the store could not carry out; few per second. Statuses that are an
- * ordinary answer (QFS_NOT_FOUND ...) are not logged. */
+/* Logs one line about a request that the store could not carry out, at most a few lines per
+ * second. Ordinary results such as QFS_NOT_FOUND are not logged. */
 void qfs_fs_log_failure(QfsFs *fs, const char *what, const char *key, QfsStatus status);
 
-/* Creates the root's record if it is absent; asynchronous, repeated by the timer until it is there.
- */
+/* Creates the root directory's record asynchronously if it is missing. A timer repeats the
+ * attempt until it succeeds. */
 void qfs_fs_ensure_root(QfsFs *fs);
-/* INIT was answered: called once, by a session thread. */
+/* Announces that the mount is ready. A session thread calls this once, after the reply to INIT. */
 void qfs_fs_serving(QfsFs *fs);
-/* Stores the times of directories that changed. all: also what changed this moment (at the end). */
+/* Submits requests that store the modified times of directories, without waiting for them. A
+ * directory with another change in progress is postponed, except during unmount. */
 void qfs_fs_store_dir_times(QfsFs *fs);
 
-/* Operation tables, filled by the ops_*.c files. */
+/* Each of these functions adds the handlers from one file in fs/ops to the FUSE operation table. */
 void qfs_ops_open_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_file_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_space_init(struct fuse_lowlevel_ops *ops);
@@ -195,38 +247,48 @@ void qfs_ops_attr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops);
 
-/* fs/ops/readdir.c */
-void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir); /* accepts NULL */
-void qfs_dir_handles_free(QfsFs *fs); /* those that the kernel will not release any more */
+/* Directory handles, implemented in fs/ops/readdir.c. */
+void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir); /* `dir` may be NULL. */
+/* Frees the directory handles that are still open after the unmount. */
+void qfs_dir_handles_free(QfsFs *fs);
 
-/* session.c */
+/* The FUSE request loop, implemented in session.c. qfs_session_run blocks until the session
+ * ends, and returns 0, or -1 if the session failed. */
 QfsSession *qfs_session_new(QfsFs *fs);
 int qfs_session_run(QfsSession *session);
-void qfs_session_stop(QfsSession *session); /* async-signal-safe */
-/* after run: disks keep threads of it, which will use the QfsFs */
+void qfs_session_stop(QfsSession *session); /* Makes qfs_session_run return; async-signal-safe. */
+/* Returns TRUE if, after qfs_session_run, a session thread is still blocked on a disk. Such a
+ * thread will use the QfsFs later, so the QfsFs must not be freed. */
 gboolean qfs_session_is_held_up(QfsSession *session);
-/* after run, when all calls are answered: nothing of it keeps the connection open */
+/* Releases everything in the session that would keep the FUSE connection open. Call this after
+ * qfs_session_run, when every request has received its reply. */
 void qfs_session_hang_up(QfsSession *session);
 void qfs_session_free(QfsSession *session);
-/* For a request that the calling thread is about to submit. All, if it serves a request of the
- * kernel and no others wait for it; while others do it batches. */
+/* Returns the inline execution mode for an engine request that the calling thread is about to
+ * submit. The result is QFS_INLINE_ALL if the thread is serving a FUSE request and no other
+ * requests are waiting, QFS_INLINE_BATCH if others are waiting, and QFS_INLINE_NOTHING on any
+ * other thread. */
 QfsInline qfs_session_runs_inline(void);
-/* When the request that the calling thread serves came; *out_opcode (may be NULL): FUSE's, of what
- * it is. */
+/* Returns the monotonic arrival time of the FUSE request that the calling thread is serving, and
+ * stores its opcode in *out_opcode unless that pointer is NULL. On any other thread, returns the
+ * current time. */
 gint64 qfs_session_request(guint *out_opcode);
-/* When its system call began (fs/multihost/path_walk.h); 0: the store is not shared. */
+/* Returns the time at which the system call behind the current FUSE request began
+ * (fs/multihost/path_walk.h). Returns 0 unless the store is a multi-host store. */
 gint64 qfs_session_since_us(void);
-/* Was every request read from the kernel that was sent until then, which is past? */
+/* Returns TRUE if the daemon has read every request that the kernel sent before `until_us`,
+ * which must not be in the future. */
 gboolean qfs_session_has_read(QfsSession *session, gint64 until_us);
-/* The calling thread has answered its request and goes on working: another one may listen at
- * once. */
+/* Lets another thread start listening for requests immediately. A session thread calls this when
+ * it has sent its reply but still has work to do. */
 void qfs_session_hand_over(void);
-/* The bytes of a WRITE being processed by this thread: large ones are taken over with the thread's
- * receive buffer, small ones copied. */
+/* Returns the payload of the WRITE request that this thread is serving. A small payload is
+ * copied. For a large payload, the GBytes takes ownership of the thread's receive buffer. */
 GBytes *qfs_session_take_bytes(const char *buf, gsize size);
 
-/* timer.c: calls `fire` once at or after the monotonic time `at_us`, on the timer's thread, without
- * locks. At qfs_timer_free what is left fires at once. */
+/* One-shot timers, implemented in fs/util/timer.c. qfs_timer_add arranges for `fire` to be
+ * called once, at or after the monotonic time `at_us`, on the timer's thread with no lock held.
+ * qfs_timer_free fires all remaining timers immediately. */
 typedef void (*QfsTimerFire)(gpointer data);
 QfsTimer *qfs_timer_new(void);
 void qfs_timer_add(QfsTimer *timer, gint64 at_us, QfsTimerFire fire, gpointer data);

@@ -1,4 +1,5 @@
-/* notify.c - see notify.h. Thread-safe: one lock per queue, a leaf. */
+/* notify.c - the queues and threads that send cache invalidations to the kernel. Each queue has
+ * its own leaf lock. */
 #include "fs/fuse/notify.h"
 
 #include <string.h>
@@ -8,7 +9,8 @@ typedef enum { JOB_PAGES, JOB_ATTR, JOB_ENTRY, JOB_ENTRY_GENTLE, JOB_FENCE, JOB_
 typedef struct {
   JobKind kind;
   fuse_ino_t ino;
-  guint64 offset, size; /* PAGES: of these bytes; 0, 0: all */
+  /* For JOB_PAGES: the byte range to drop. If both are 0, all pages are dropped. */
+  guint64 offset, size;
   char *name;
   QfsNotifyThen then;
   gpointer data;
@@ -18,14 +20,15 @@ typedef struct {
   QfsNotify *notify;
   GMutex lock;
   GCond wake;
-  GQueue jobs;   /* lock; the first one stays until it has been carried out */
-  gboolean stop; /* lock */
+  /* Queued jobs, protected by `lock`. A job stays at the head of the queue while it runs. */
+  GQueue jobs;
+  gboolean stop; /* Makes the thread exit when the queue is empty; protected by `lock`. */
   GThread *thread;
 } Queue;
 
 struct QfsNotify {
   QfsFs *fs;
-  gint quiet; /* atomic */
+  gint quiet; /* Atomic: when set, no more notifications are sent to the kernel. */
   Queue pages, names, polls;
 };
 
@@ -172,7 +175,9 @@ void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino) {
     fuse_lowlevel_notify_inval_inode(notify->fs->se, ino, -1, 0);
 }
 
-/* Storing no bytes behind the end has this effect since Linux 5.16. Before, it moved the end. */
+/* Since Linux 5.16, storing zero bytes beyond the end of a file invalidates only its cached size
+ * and times. Older kernels would extend the file instead, so for them all attributes are
+ * invalidated. */
 void qfs_notify_void_size(QfsNotify *notify, fuse_ino_t ino) {
   if (notify->fs->protocol_minor < 35 || g_atomic_int_get(&notify->quiet) ||
       fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)QFS_VALUE_MAX + 1,
@@ -214,7 +219,7 @@ void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph) {
   post(&notify->polls, JOB_POLL, 0, NULL, destroy_poll, ph);
 }
 
-/* --- the fence: through one queue, then through the other --- */
+/* --- A fence passes through the page queue and then through the name queue --- */
 
 typedef struct {
   QfsNotify *notify;

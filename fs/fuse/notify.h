@@ -1,17 +1,21 @@
-/* notify.h - telling the kernel to forget, from threads of their own.
+/* notify.h - invalidates the kernel's caches from dedicated threads.
  *
  * Invariants
- *   N1. Three threads. `pages` drops cached pages: that waits for locked pages, thus for READs and
- *       cached WRITEs under way. `names` drops directory entries and attributes: that waits for
- *       directory locks, thus for any name operation, which may in turn wait for a file's
- *       writer. `polls` wakes who polls a control file: that waits for nothing.
- *   N2. Only those who lock no page wait for `pages`: WRITEs past the page cache, LSEEK, and who
- *       tells a size (GETATTR, LOOKUP, CREATE of what exists: fs/file/page_cache.h). Only the answer of rpc,
- *       which holds no kernel lock, waits for both. No READ, cached WRITE, truncation, or change of
- *       a name waits for either: no cycle. On a shared store path walks wait for `names`, for a
- *       limited time: fs/multihost/validity.h K4.
+ *   N1. There are three threads. The `pages` thread drops cached pages. It waits for locked
+ *       pages, and therefore for READs and cached WRITEs in progress. The `names` thread drops
+ *       directory entries and attributes. It waits for directory locks, and therefore for any
+ *       namespace operation, which may in turn wait for a file's writer. The `polls` thread
+ *       wakes processes that poll a control file, and never waits.
+ *   N2. Only requests that lock no page may wait for the `pages` thread: WRITEs that bypass the
+ *       page cache, LSEEK, and requests that report a size (GETATTR, LOOKUP, and CREATE of an
+ *       existing file; see fs/file/page_cache.h). Only the reply to an rpc request, which holds
+ *       no kernel lock, waits for both `pages` and `names`. READs, cached WRITEs, truncations
+ *       and namespace changes wait for neither thread, so there is no deadlock. On a multi-host
+ *       store, path walks also wait for `names`, for a limited time (fs/multihost/validity.h).
  *
- * Threading: any thread, fs->lock may be held.
+ * Threading: these functions may be called from any thread, with or without fs->lock.
+ *
+ * Errors: a notification that the kernel rejects is ignored.
  */
 #pragma once
 
@@ -21,37 +25,46 @@ G_BEGIN_DECLS
 
 typedef void (*QfsNotifyThen)(gpointer data);
 
+/* Starts the three notification threads. Free the result with qfs_notify_free. */
 QfsNotify *qfs_notify_new(QfsFs *fs);
-/* From now on nothing is sent; `then` callbacks run at once. */
+/* Stops sending notifications to the kernel. Completion callbacks still run, without waiting for
+ * the kernel. */
 void qfs_notify_quiesce(QfsNotify *notify);
+/* Returns TRUE if no invalidation of pages, entries or attributes is queued or in progress. */
 gboolean qfs_notify_is_idle(QfsNotify *notify);
+/* Runs the remaining callbacks, waits for the threads to exit, and frees `notify` (which may be
+ * NULL). */
 void qfs_notify_free(QfsNotify *notify);
 
-/* Drops the cached pages of `ino`, then calls `then` (may be NULL). */
+/* Asynchronously drops the kernel's cached pages of `ino`, then calls `then` unless it is NULL. */
 void qfs_notify_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpointer data);
-/* As qfs_notify_pages, but only the pages that these bytes are in. */
+/* Asynchronously drops the kernel's cached pages of `ino` that overlap the given byte range. */
 void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize size);
-/* Drops the cached attributes. */
+/* Asynchronously drops the kernel's cached attributes of `ino`. */
 void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
-/* At once: the kernel keeps no attributes of `ino`, nor any of an answer to GETATTR that is on its
- * way, which is good for who asked. It waits for no request and no lock of a file. */
+/* Invalidates the kernel's cached attributes of `ino` from the calling thread. A GETATTR reply
+ * that is in transit still reaches its caller, but the kernel does not cache it. This function
+ * does not wait for any request or file lock. */
 void qfs_notify_void_attr(QfsNotify *notify, fuse_ino_t ino);
-/* The same of its size and times. The kernel keeps what it checks permissions with, if it can. */
+/* Like qfs_notify_void_attr, but invalidates only the size and the times. If the kernel supports
+ * it, the attributes used for permission checks stay cached. */
 void qfs_notify_void_size(QfsNotify *notify, fuse_ino_t ino);
-/* Puts a byte into the page cache; the kernel's size grows to include it. It waits for that page:
- * only for a `then` of qfs_notify_pages. */
+/* Stores one byte in the kernel's page cache, which extends the kernel's file size to include
+ * that byte. This function waits for the page's lock, so it may be called only from a callback
+ * of qfs_notify_pages. */
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte);
-/* Drops the entry (also a negative one). gentle: it is looked up again, but a directory stays
+/* Asynchronously drops the kernel's directory entry for `name`, even a negative entry. If
+ * `gentle` is TRUE, the entry only expires: the kernel looks it up again, but a directory stays
  * attached. */
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean gentle);
-/* Was that asked for, and has it not ended yet? */
+/* Returns TRUE if a qfs_notify_entry for this name is queued or in progress. */
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name);
-/* A file that somebody polls has become readable; takes the handle over. A thread of its own: it
- * waits for no lock. */
+/* Notifies the kernel that a polled file has become readable, and takes ownership of `ph`. Poll
+ * notifications have their own thread, so they never wait for a kernel lock. */
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph);
-/* Calls `then` when the entries and attributes asked for so far were dropped. */
+/* Calls `then` after all entry and attribute invalidations queued so far have completed. */
 void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data);
-/* Calls `then` when everything asked for so far was sent. */
+/* Calls `then` after all page, entry and attribute invalidations queued so far have completed. */
 void qfs_notify_fence(QfsNotify *notify, QfsNotifyThen then, gpointer data);
 
 G_END_DECLS

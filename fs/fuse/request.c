@@ -1,4 +1,5 @@
-/* request.c - see request.h. */
+/* request.c - the lifetime of a FUSE request: interruption, replies, submission to the engine,
+ * and parking. */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
@@ -9,12 +10,13 @@
 #include <signal.h>
 #include <string.h>
 
-/* Processor time in which a thread has long left the kernel. */
+/* A thread that has used this much CPU time since its reply has certainly returned from the
+ * system call. */
 #define WENT_ON_NS G_GUINT64_CONSTANT(1000000)
 
-/* --- interruption --- */
+/* --- Interruption --- */
 
-/* Bit set of a line of /proc/N/status, such as "SigPnd". */
+/* Returns the signal mask in the line `name` (such as "SigPnd") of the text of /proc/PID/status. */
 static guint64 signal_mask(const char *status, const char *name) {
   const char *line = strstr(status, name);
   return line != NULL ? g_ascii_strtoull(line + strlen(name), NULL, 16) : 0;
@@ -27,10 +29,10 @@ static guint64 signal_set(const int *signals, guint n) {
   return set;
 }
 
-/* Is the caller to end, or asked to, by a signal that waits for it? One that stops it or lets it go
- * on, that it ignores, or that it handles as a program handles timers, children or windows is no
- * reason: no other filesystem's write(2) returns EINTR for it, and a call made again would be done
- * twice. */
+/* Returns TRUE if the caller has a pending signal that will terminate it or asks it to
+ * terminate. Stop and continue signals, ignored signals, and routinely handled signals such as
+ * SIGALRM do not count. No other filesystem's write(2) returns EINTR for those signals, and a
+ * restarted system call would be carried out twice. */
 static gboolean is_to_end(const QfsCall *call) {
   static const int asking[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
   static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
@@ -84,12 +86,13 @@ gboolean qfs_thread_is_beside(pid_t thread, pid_t other) {
 static void interrupt_soon(QfsCall *call);
 static gboolean claim(QfsCall *call);
 
-/* The grace is over: the caller gets EINTR; what is under way goes on without it. */
+/* Runs when the grace period of an interrupted call ends. If the caller is terminating, it gets
+ * EINTR, and any engine request in progress continues without it. */
 static void interrupt_due(gpointer data) {
   QfsCall *call = data;
   QfsFs *fs = call->fs;
   if (g_atomic_int_get(&call->answered) == 0 && !is_to_end(call)) {
-    interrupt_soon(call); /* the kernel tells only once */
+    interrupt_soon(call); /* The kernel reports an interrupt only once, so check again later. */
     return;
   }
   g_mutex_lock(&fs->lock);
@@ -106,13 +109,15 @@ static void interrupt_due(gpointer data) {
   qfs_call_unref(call);
 }
 
-/* The timer has a reference. */
+/* Starts the grace period of an interrupted call. The timer takes over one reference to the
+ * call. */
 static void interrupt_soon(QfsCall *call) {
   qfs_timer_add(call->fs->timer, g_get_monotonic_time() + QFS_INTERRUPT_GRACE_US, interrupt_due,
                 call);
 }
 
-/* Called by libfuse with the request's lock held: nothing but a timer here. */
+/* Handles an interrupt. libfuse holds the request's lock during this callback, so it only sets a
+ * flag or starts a timer. */
 static void on_interrupt(fuse_req_t req, void *data) {
   QfsCall *call = data;
   if (call->sets_lock)
@@ -121,7 +126,7 @@ static void on_interrupt(fuse_req_t req, void *data) {
     interrupt_soon(qfs_call_ref(call));
 }
 
-/* --- what is counted --- */
+/* --- Metrics --- */
 
 static QfsOperation operation_of(guint opcode) {
   switch (opcode) {
@@ -156,7 +161,8 @@ static QfsOperation operation_of(guint opcode) {
   }
 }
 
-/* The key that the call is about; newly allocated; NULL: it has none any more. */
+/* Returns a newly allocated copy of the key that the call operates on, or NULL if the file no
+ * longer has a key. */
 static char *key_of(const QfsCall *call) {
   char *key = NULL;
   g_mutex_lock(&call->fs->lock);
@@ -164,7 +170,7 @@ static char *key_of(const QfsCall *call) {
     key = g_strdup(call->inode->key);
   else if (call->dir != NULL && !call->dir->control && call->name != NULL)
     key = qfs_key_in(call->dir->st_ino, call->name);
-  else if (call->dir == NULL) /* quorumfs put and delete */
+  else if (call->dir == NULL) /* `quorumfs put` and `quorumfs delete` pass the key in `name`. */
     key = g_strdup(call->name);
   g_mutex_unlock(&call->fs->lock);
   return key;
@@ -183,7 +189,7 @@ static void count_answer(const QfsCall *call) {
     qfs_busiest_count(qfs_control_busiest(call->fs->control), key, weight, call->came_us);
 }
 
-/* --- life --- */
+/* --- Lifetime of a call --- */
 
 QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   QfsFs *fs = fuse_req_userdata(req);
@@ -251,7 +257,8 @@ void qfs_call_unref(QfsCall *call) {
 static gboolean claim(QfsCall *call) {
   if (!g_atomic_int_compare_and_exchange(&call->answered, 0, 1))
     return FALSE;
-  /* Waits for an on_interrupt that is running: afterwards nobody else has the request. */
+  /* Unregistering the callback waits for a running on_interrupt. Afterwards no other thread uses
+   * the request. */
   fuse_req_interrupt_func(call->req, NULL, NULL);
   return TRUE;
 }
@@ -291,8 +298,9 @@ void qfs_call_end(QfsCall *call) {
   qfs_call_unref(call);
 }
 
-/* The kernel writes back a page that was stored to before it drops it, and that may fail, too. So a
- * WRITE through the page cache drops only its own. */
+/* Drops the cached pages that a failed call may have made stale. A WRITE through the page cache
+ * drops only its own range, because the kernel writes back modified pages before dropping them,
+ * and those writes could fail too. */
 static void drop_pages(const QfsCall *call) {
   if (call->from_pages)
     qfs_notify_range(call->fs->notify, call->inode->ino, call->offset, call->size);
@@ -341,7 +349,7 @@ void qfs_call_reply_status(QfsCall *call, const char *what, QfsStatus status) {
     qfs_fs_log_failure(call->fs, what, key, status);
   }
   if (call->mutates && (status == QFS_UNKNOWN || status == QFS_IO)) {
-    /* It may be applied after all: the kernel must not remember the failure as the state. */
+    /* The change may still take effect, so the kernel must not keep caching the old state. */
     if (qfs_call_claim(call))
       fuse_reply_err(call->req, qfs_status_to_errno(status));
     qfs_call_end_late(call);
@@ -350,10 +358,11 @@ void qfs_call_reply_status(QfsCall *call, const char *what, QfsStatus status) {
   qfs_call_reply_errno(call, qfs_status_to_errno(status));
 }
 
-/* --- the engine --- */
+/* --- Engine requests --- */
 
-/* An answer that comes while the file's name changes may be about the file that takes the name: the
- * call waits for the end of that, and asks again (fs/inode/inode.h I4). Takes the lock. */
+/* Parks the call and returns TRUE if a GET has completed while its inode is blocked, for example
+ * by a rename. The result might describe the file that is taking over the name, so the call
+ * repeats the request afterwards. Takes fs->lock. */
 static gboolean name_is_changing(QfsCall *call, const QfsRequest *answer) {
   QfsFs *fs = call->fs;
   if (answer->type != QFS_REQUEST_GET || call->run == NULL)
@@ -386,7 +395,7 @@ static void submit(QfsCall *call, QfsInode *inode, QfsRequest *request, QfsCallD
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   g_mutex_lock(&call->fs->lock);
   call->generation = call->fs->generation;
-  /* A former inode asks for what has its name now. */
+  /* A request for a detached inode is addressed to whichever file has the name now. */
   QfsInode *inode = call->inode != NULL && call->inode->key != NULL ? call->inode : NULL;
   g_mutex_unlock(&call->fs->lock);
   submit(call, inode, request, done);
@@ -407,7 +416,7 @@ void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest 
   submit(call, inode, request, done);
 }
 
-/* --- parking --- */
+/* --- Parking --- */
 
 static void limit_due(gpointer data) {
   QfsCall *call = data;

@@ -1,20 +1,24 @@
-/* request.h - one FUSE request on its way: answered once, parked, interrupted, sent to the engine.
+/* request.h - the state of one FUSE request (a "call") from its arrival to its reply.
+ *
+ * A call can be submitted to the engine, interrupted by a signal, or parked. A parked call waits
+ * in an inode's queue without occupying a thread.
  *
  * Invariants
- *   C1. A request gets exactly one answer. Who wins qfs_call_claim sends it: the operation, the
- *       interrupt's timer, or the unmount.
- *   C2. An operation is a `run` function that looks at the state from the beginning each time it
- *       runs; it ends by an answer, by a submission, or by parking. So whatever wakes it, it
- *       decides anew.
- *   C3. A call whose answer was given early (interrupt) still runs to its end in the engine;
- *       what it changed is then dropped from the kernel's caches, which took the call for
- *       failed.
+ *   C1. Every request gets exactly one reply. The operation, the interrupt timer and the unmount
+ *       compete to claim the call, and the winner sends the reply.
+ *   C2. An operation is a `run` function that examines the current state from scratch each time
+ *       it runs. Each run ends by replying, by submitting an engine request, or by parking. The
+ *       reason for a wakeup is therefore irrelevant.
+ *   C3. If an interrupt causes an early reply, the engine request still runs to completion. The
+ *       data that it changed is then dropped from the kernel's caches, because the kernel
+ *       believes that the call failed.
  *
- * A signal that ends the caller, or asks it to (SIGINT, SIGTERM, SIGQUIT, SIGHUP), answers a call
- * with EINTR when it waited QFS_INTERRUPT_GRACE_US longer. What else a program handles (SIGALRM,
- * SIGCHLD), and being stopped (Ctrl-Z), leaves it its own answer.
+ * Errors: if the caller receives a fatal signal or a termination request (SIGINT, SIGTERM,
+ * SIGQUIT, SIGHUP), the call fails with EINTR after a grace period of QFS_INTERRUPT_GRACE_US.
+ * Other handled signals (such as SIGALRM and SIGCHLD) and stop signals (Ctrl-Z) do not interrupt
+ * a call.
  *
- * Threading: a call is run by one thread at a time.
+ * Threading: only one thread at a time runs a given call.
  */
 #pragma once
 
@@ -30,44 +34,56 @@ typedef void (*QfsCallDone)(QfsCall *call, QfsRequest *request);
 struct QfsCall {
   QfsFs *fs;
   fuse_req_t req;
-  gint answered; /* atomic, C1 */
+  gint answered; /* Atomic: set by the one party that has claimed the right to reply. */
   gatomicrefcount refs;
-  GList link; /* fs->calls_lock: in fs->calls */
+  GList link; /* Link in fs->calls, protected by fs->calls_lock. */
   QfsCallRun run;
   QfsCallDone done;
   uid_t uid;
   gid_t gid;
-  pid_t thread;           /* the caller's; 0: of another PID namespace */
-  mode_t umask;           /* of who creates something */
-  gboolean mutates;       /* C3 */
-  QfsOperation operation; /* what it is counted as */
+  pid_t thread; /* ID of the calling thread, or 0 if it is in another PID namespace. */
+  mode_t umask; /* The caller's umask, for requests that create a file. */
+  /* TRUE if the call has submitted a change, so that kernel caches must be dropped if the call
+   * was interrupted. */
+  gboolean mutates;
+  QfsOperation operation; /* The category under which the call is counted in the metrics. */
   gint64 came_us;
-  gint64 since_us; /* of its requests (cluster/request.h) */
-  /* It sets a lock. It gets no early answer, after which it could still get the lock. */
+  /* Start time of the system call, passed to each engine request (cluster/request.h). */
+  gint64 since_us;
+  /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
+   * could still acquire the lock afterwards. */
   gboolean sets_lock;
-  gint is_interrupted; /* atomic: ... and looks at this instead: any signal has come */
-  guint64 generation;  /* fs->generation at the last submission */
-  guint64 validity;    /* OPEN: qfs_engine_validity before the engine was asked */
+  gint is_interrupted; /* Atomic: set when any signal interrupts a call that sets a file lock. */
+  guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
+  guint64 validity;    /* For OPEN: value of qfs_engine_validity before the record was requested. */
 
-  /* Parking; fs->lock. */
+  /* The following fields describe a parked call and are protected by fs->lock. */
   QfsInode *parked_on;
   GList park_link;
-  gboolean timed;    /* a timer runs */
-  gboolean waited;   /* ... and ended: don't wait again */
-  gint64 queued_us;  /* since when it waits in inode->openers */
-  gboolean holding;  /* inode->blocked, and target's, are raised: qfs_call_hold_unlock */
-  QfsStatus failure; /* what a publication on behalf of this call came to */
+  gboolean timed;   /* TRUE once a timer has been set to limit the wait. */
+  gboolean waited;  /* TRUE once the wait has timed out; the call must not wait again. */
+  gint64 queued_us; /* Time at which the call joined inode->openers. */
+  /* TRUE while qfs_call_hold_unlock keeps `inode` and `target` blocked for this call. */
+  gboolean holding;
+  /* The error, if storing a deferred creation or truncation failed on behalf of this call. */
+  QfsStatus failure;
 
-  /* fs/file/handle.h H4 */
-  guint64 last_closing;        /* fs->last_closing when it came */
-  QfsCallRun start, run_later; /* what it does after the wait; `run` from then on */
+  /* State for making a change wait until the deferred writes of files closed before it are
+   * stored (fs/file/handle.h). */
+  guint64 last_closing; /* Value of fs->last_closing when the call arrived. */
+  /* After the wait for closed files, `start` is called once and `run` is restored from
+   * `run_later`. */
+  QfsCallRun start, run_later;
 
-  /* Arguments and progress of the operation; owned by the call. */
+  /* The arguments and progress of the operation. The call owns all of these fields. */
   QfsInode *inode, *target, *dir, *dir2;
-  QfsHandle *handle; /* referenced: its RELEASE may come before the end of an interrupted call */
-  QfsDirHandle *dir_handle; /* referenced */
-  guint64 page_first;       /* READDIR: ordinal at which the page asked for begins, */
-  guint64 page_changes;     /* and the directory's state when it was asked for */
+  /* The call holds a reference to the handle, because RELEASE may arrive before an interrupted
+   * call ends. */
+  QfsHandle *handle;
+  QfsDirHandle *dir_handle; /* The call holds a reference to the directory handle. */
+  guint64 page_first;       /* For READDIR: ordinal of the first entry of the requested page. */
+  /* For READDIR: the directory's change counter when the page was requested. */
+  guint64 page_changes;
   char *name, *name2;
   char *text;
   struct fuse_file_info fi;
@@ -78,85 +94,105 @@ struct QfsCall {
   guint attempts;
   QfsAttr attr;
   QfsLock lock;
-  GBytes *xattrs;       /* of what is created; NULL: none */
-  gboolean got_group;   /* who sets an access list is in the file's group */
-  gboolean blocks;      /* SETATTR: the inode's list of attributes changes, too */
-  gboolean drops_setid; /* SETATTR: set-id bits go, if the file has any */
-  gboolean has_handle;  /* GETATTR: of an open file, as lseek(2) asks */
-  gboolean cuts;        /* SETATTR, OPEN: the file becomes shorter (fs/file/page_cache.h P3) */
+  GBytes *xattrs; /* Extended attributes of the file being created, or NULL. */
+  /* TRUE if the caller that sets an ACL is root or belongs to the file's group. */
+  gboolean got_group;
+  /* For SETATTR: the extended attributes also change, so the call has blocked the inode. */
+  gboolean blocks;
+  gboolean drops_setid; /* For SETATTR: clear the file's set-user-ID and set-group-ID bits. */
+  gboolean has_handle;  /* For GETATTR: the request names an open file, as it does for lseek(2). */
+  gboolean cuts; /* For SETATTR and OPEN: the call shrinks the file (fs/file/page_cache.h). */
   GBytes *data;
-  gpointer extra; /* of READDIR, and of an operation of the past; freed without a lock held */
+  /* Private data of READDIR or of an operation on a snapshot. It is freed with no lock held. */
+  gpointer extra;
   GDestroyNotify extra_free;
-  QfsRecord *pin; /* an engine pin is held on its object */
+  QfsRecord *pin; /* A version whose object the call has pinned in the engine, or NULL. */
   gboolean got;
-  GList opener_link; /* fs->lock: in inode->openers */
-  gboolean queued;   /* fs->lock: it is */
-  gboolean
-      follows; /* OPEN: the kernel takes it for one of another inode (fs/inode/unlinked.h O2) */
-  gboolean has_truncated; /* OPEN: O_TRUNC is carried out, and no longer in `fi` */
-  gboolean pinned;        /* READ of the handle's pinned version */
-  gboolean replacing;     /* WRITE that is the handle's REPLACE */
-  /* WRITE through the page cache: if it fails, its pages are dropped (fs/file/page_cache.h) */
+  GList opener_link; /* Link in inode->openers, protected by fs->lock. */
+  gboolean queued;   /* TRUE while the call is in inode->openers; protected by fs->lock. */
+  gboolean follows;  /* For OPEN: redirected from a detached inode to the name's current file. */
+  /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
+  gboolean has_truncated;
+  gboolean pinned; /* For READ: the data comes from the handle's pinned version. */
+  /* For WRITE: this is the handle's first write, which replaces the whole value. */
+  gboolean replacing;
+  /* For WRITE: the data came through the page cache, so its pages must be dropped if the write
+   * fails (fs/file/page_cache.h). */
   gboolean from_pages;
 };
 
-/* The letter of its state in /proc (R: it runs, or wants a processor), or 0: it is gone, or
- * unknown. *out_ran_ns (may be NULL): the processor time that it had; 0: unknown. */
+/* Returns the thread's state letter from /proc (R means running or runnable), or 0 if the thread
+ * has exited or is unknown. Unless out_ran_ns is NULL, it receives the CPU time that the thread
+ * has used, or 0 if that is unknown. */
 char qfs_thread_state(pid_t thread, guint64 *out_ran_ns);
-/* Has the thread gone on since it was answered, so that the kernel has done with the answer? To be
- * asked again and again, at first with *ran_ns 0: who only wants a processor has not. After
- * QFS_GOES_ON_MAX_US it is taken to have. */
+/* Returns TRUE if `thread` has run since it received a reply, which shows that the kernel has
+ * finished processing that reply. A thread that is still waiting for a CPU has not run. Call
+ * this repeatedly, with *ran_ns set to 0 before the first call. Callers stop waiting after
+ * QFS_GOES_ON_MAX_US. */
 gboolean qfs_thread_went_on(QfsFs *fs, pid_t thread, guint64 *ran_ns);
 #define QFS_GOES_ON_MAX_US (2 * G_USEC_PER_SEC)
-/* Are they of one process, or one and the same? */
+/* Returns TRUE if the two threads are the same thread or belong to the same process. */
 gboolean qfs_thread_is_beside(pid_t thread, pid_t other);
 
-/* Takes the request over and starts to listen for its interruption. */
+/* Creates a call that takes ownership of the FUSE request, and registers for interrupts of that
+ * request. Finish the call with qfs_call_end. */
 QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run);
-/* The same, with the handle and the inode of the open file `fi`. */
+/* Like qfs_call_new, but also references the handle and the inode of the open file `fi`. */
 QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi);
 QfsCall *qfs_call_ref(QfsCall *call);
 void qfs_call_unref(QfsCall *call);
+/* Invokes the call's `run` function. The caller must not hold fs->lock. */
 void qfs_call_run(QfsCall *call);
-void qfs_calls_run(GSList *calls); /* frees the list */
+void qfs_calls_run(GSList *calls); /* Runs each call in the list, then frees the list. */
 
-/* TRUE: the caller must answer call->req now, once. */
+/* Claims the right to reply. If this returns TRUE, the caller must now reply to call->req
+ * exactly once. FALSE means that an interrupt or the unmount has already replied. */
 gboolean qfs_call_claim(QfsCall *call);
-/* The operation is over. Call it after the answer; drops everything that the call owns. */
+/* Ends the operation and releases everything that the call owns. Call this after sending the
+ * reply. */
 void qfs_call_end(QfsCall *call);
-/* As end, for a call that lost its claim: C3. */
+/* Like qfs_call_end, for a call whose caller has already received an error. If the call changed
+ * anything, the affected entries and pages are dropped from the kernel's caches. */
 void qfs_call_end_late(QfsCall *call);
 
-/* Answer and end. */
+/* These functions send a reply and end the call. */
 void qfs_call_reply_errno(QfsCall *call, int error);
-void qfs_call_reply_data(QfsCall *call); /* to a READ: the beginning of call->data, or nothing */
+/* Replies to a READ with at most call->size bytes of call->data, which may be NULL. */
+void qfs_call_reply_data(QfsCall *call);
 void qfs_call_reply_status(QfsCall *call, const char *what,
-                           QfsStatus status); /* logs real failures */
+                           QfsStatus status); /* Also logs failures of the store. */
 
-/* Sends `request`; `done` gets it, may steal its outputs, and it is freed afterwards. The caller
- * does not touch the call any more. */
+/* Submits `request` to the engine. On completion, `done` is called and may take ownership of the
+ * request's outputs; the request is then freed. The caller must not use the call after this
+ * function returns. */
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done);
-/* As submit, counting the request in inode->mutations; call with the lock held, it is released. */
+/* Like qfs_call_submit, for a request that changes the store. Increments inode->mutations unless
+ * `inode` is NULL. The caller holds fs->lock, and this function releases it. */
 void qfs_call_submit_mutation_unlock(QfsCall *call, QfsInode *inode, QfsRequest *request,
                                      QfsCallDone done);
 
-/* Parks until `inode` changes, or with a limit (once per call; `waited` is then set). Lock held;
- * the caller unlocks and returns. */
+/* Parks the call until the state of `inode` changes. If limit_us is positive, the call also
+ * wakes after that time, with `waited` set; only one such timer is started per call. The caller
+ * must then release fs->lock and return. */
 void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
 
-/* `inode`, and `target` if it is not NULL, become the call's and blocked (fs/inode/inode.h I4), and the call
- * waits until what is under way there has ended: then what it asks of the engine comes after all
- * that. Lock held. FALSE: held still; the answer of what is submitted now is to lower `blocked`
- * again. TRUE: released, the call is parked and runs again. */
+/* Gives the call exclusive use of `inode`, and of `target` unless it is NULL. Marks the inodes
+ * as blocked and waits for their outstanding changes, so that the call's next engine request is
+ * ordered after those changes.
+ *
+ * Returns TRUE if the call was parked and will run again; fs->lock has then been released.
+ * Returns FALSE, with the lock still held, if the call may proceed. The completion callback of
+ * the request that is submitted next must then decrement `blocked`.
+ */
 gboolean qfs_call_hold_unlock(QfsCall *call, QfsInode *inode, QfsInode *target);
-/* Gives up, or takes back what qfs_call_hold_unlock did. The lock is held; run the result after
- * unlocking. */
+/* Unblocks the inodes of a call that is still waiting in qfs_call_hold_unlock. Returns the calls
+ * that were woken; pass them to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_call_let_go_locked(QfsCall *call);
 
-/* Is one of this thread under way? */
+/* Returns TRUE if `thread` is waiting for a reply from this mount. */
 gboolean qfs_calls_are_of(QfsFs *fs, pid_t thread);
 
-/* Answers every call alive with ENOTCONN (unmount). */
+/* Replies ENOTCONN to every outstanding call. This is part of the unmount. */
 void qfs_calls_cut_off(QfsFs *fs);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* request_order.c - see request_order.h. */
+/* request_order.c - decides, for each FUSE opcode, whether a request from io_uring must wait for
+ * earlier requests. */
 #include "fs/fuse/request_order.h"
 #include "fs/file/handle.h"
 
@@ -9,7 +10,8 @@ static gboolean has_debts(QfsFs *fs) {
   return g_atomic_int_get(&fs->debts) > 0;
 }
 
-/* A control file may be about any file. */
+/* Returns TRUE if the file is open for writing. A control file can refer to any file, so for it
+ * the result is whether any handle has a deferred creation or truncation. */
 static gboolean is_written(QfsFs *fs, guint64 ino) {
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = g_hash_table_lookup(fs->by_ino, (gpointer)(gsize)ino);
@@ -31,13 +33,15 @@ static gboolean is_open(QfsFs *fs, guint64 dir, const char *name) {
   return is;
 }
 
-/* The two names come behind `own` bytes, which begin alike for RENAME and RENAME2. */
+/* Returns TRUE if the target of a rename is open. The two names follow a header of `own` bytes,
+ * whose first fields are the same for RENAME and RENAME2. */
 static gboolean is_target_open(QfsFs *fs, const struct fuse_rename_in *rename, gsize own) {
   const char *from = (const char *)rename + own;
   return is_open(fs, rename->newdir, from + strlen(from) + 1);
 }
 
-/* A WRITE publishes what its own handle owes. */
+/* Returns TRUE if a handle other than the writing one has a deferred creation or truncation. The
+ * WRITE itself stores the deferred change of its own handle. */
 static gboolean others_have_debts(QfsFs *fs, const struct fuse_write_in *write) {
   if (!has_debts(fs))
     return FALSE;
@@ -68,7 +72,8 @@ gboolean qfs_request_needs_order(QfsFs *fs, gconstpointer request) {
     return is_written(fs, header->nodeid);
   case FUSE_SETATTR:
     return has_debts(fs) || ((setattr->valid & FATTR_SIZE) != 0 && is_written(fs, header->nodeid));
-  case FUSE_GETXATTR: /* the kernel asks for capabilities before a write */
+  /* The kernel reads security.capability before a write, and that request need not wait. */
+  case FUSE_GETXATTR:
     return !g_str_has_prefix((const char *)body + sizeof(struct fuse_getxattr_in), "security.") &&
            has_debts(fs);
   case FUSE_UNLINK:

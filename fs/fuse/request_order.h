@@ -1,14 +1,16 @@
-/* request_order.h - which requests must not overtake earlier ones.
+/* request_order.h - decides which FUSE requests must not overtake earlier requests.
  *
- * /dev/fuse brings requests in the order in which they were sent, and fs/file/handle.h and fs/file/page_cache.h build on
- * that: the kernel sends RELEASE after close(2) has returned, and a WRITE after it has changed the
- * page. The queues of io_uring have no common order, and to wait for it takes as long as several
- * requests. So a request waits only if it is about
- *   - the bytes or the size of a file that is open for writing;
- *   - a name that is taken from a file which is open;
- *   - any change, and anything else but one file, while an emptied file is not published yet (fs/file/handle.h H1, H4).
+ * /dev/fuse delivers requests in the order in which the kernel sent them. fs/file/handle.h and
+ * fs/file/page_cache.h rely on that order, because the kernel sends RELEASE after close(2) has
+ * returned, and sends a WRITE after it has changed the page. The io_uring queues have no common
+ * order, and restoring it costs as much time as serving several requests. A request therefore
+ * waits for earlier requests only in these cases:
+ *   - It concerns the data or the size of a file that is open for writing.
+ *   - It removes or replaces the name of an open file.
+ *   - Some handle has a deferred creation or truncation, and the request is a change or is not
+ *     limited to a single file.
  *
- * Threading: any thread; it takes fs->lock.
+ * Threading: any thread may call the function, which takes fs->lock and cannot fail.
  */
 #pragma once
 
@@ -16,7 +18,8 @@
 
 G_BEGIN_DECLS
 
-/* `request` is laid out as a read of /dev/fuse has it. */
+/* Returns TRUE if `request` must wait for all earlier requests. `request` has the layout that a
+ * read of /dev/fuse returns. */
 gboolean qfs_request_needs_order(QfsFs *fs, gconstpointer request);
 
 G_END_DECLS

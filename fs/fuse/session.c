@@ -1,35 +1,41 @@
-/* session.c - the loop that takes requests from the kernel.
+/* session.c - the loop that reads and dispatches FUSE requests.
  *
- * One thread at a time listens; what a RELEASE will publish is announced before the next request
- * is read (the kernel sends RELEASE after close(2) returned, so `: > k; echo x > k` would lose the
- * echo otherwise).
+ * Only one thread at a time, the "listener", reads from /dev/fuse. It registers each RELEASE
+ * before the next request is read, so that later requests wait for the handle's deferred
+ * truncation. The kernel sends RELEASE after close(2) has returned, so `: > k; echo x > k` could
+ * otherwise lose the output of echo.
  *
- * The listener carries out what it received itself and then listens again: waking another thread
- * for it costs more than most requests. It hands the listening over before it works when that pays:
- * there is a backlog and there are processors for it, or the request moves many bytes, or it is the
- * first after a pause, or goes on after its answer (a listing that reads ahead). A thread that
- * sleeps looks every RESCUE_US, while requests come, whether the listener got stuck in its request.
- * Before the listener sleeps in poll it spins: an answer to a process that asks again at once comes
- * twice as fast. Between its looks it lets others have its processor: the kernel often wakes who
- * was answered on the very one that answered.
+ * The listener normally serves the request itself and then listens again, because waking another
+ * thread costs more than most requests do. It first hands the listener role to another thread if
+ * there is a backlog and enough CPUs, if the request transfers a lot of data, or if it is the
+ * first request after a pause. It also does so if work continues after the reply, as in
+ * directory readahead. While requests keep arriving, a sleeping thread checks every RESCUE_US
+ * whether the last listener is stuck in its request.
  *
- * While requests wait the listener batches: the nodes are left asleep, and when no request waits
- * any more, or after BATCH_US, it does their work for all that it submitted. To wake a thread costs
- * more than what it then does for one.
+ * The listener spins briefly before it sleeps in poll(2), which halves the latency for a process
+ * that sends its next request immediately. It yields the CPU between attempts, because the
+ * kernel often wakes the client on the CPU that sent the reply.
  *
- * The disk of a node may keep a thread that does its work for as long as it hangs; not all of them
- * (cluster/replicas/runtime/effects.h). So no thread does that while it listens, or has a request
- * that is not submitted yet; and the end does not wait for it.
+ * While requests are waiting, the listener batches its work: it submits engine requests without
+ * waking the nodes. When no request is waiting any more, or after BATCH_US, it does the nodes'
+ * work for the whole batch itself. Waking a node's thread costs more than the work for one
+ * request.
  *
- * Over io_uring (uring.h) this loop gets only FORGET and INTERRUPT. The threads of the queues serve the
- * rest, and always do the nodes' work. There a request waits for earlier ones
- * only where it needs to (request_order.h).
+ * A hanging disk can block a thread that does a node's work indefinitely, although it cannot
+ * block all threads (cluster/replicas/runtime/effects.h). A thread therefore never does that
+ * work while it is the listener or holds a request that it has not submitted, and shutdown does
+ * not wait indefinitely for such a thread.
  *
- * Stopping: an eventfd wakes the listener, whatever files are open. Notifications under way may
- * wait for pages whose READ only this loop answers, so it serves until they are through, at most
- * STOP_US.
+ * With io_uring (uring.h), this loop receives only INIT, FORGET and INTERRUPT. The queue threads
+ * serve all other requests and always do the nodes' work inline. Those requests wait for earlier
+ * ones only where necessary (request_order.h).
  *
- * Threading: stop from anywhere; the rest by the owner of the QfsFs.
+ * To stop the session, an eventfd wakes the listener, even if files are open. A notification in
+ * progress may be waiting for a page whose READ only this loop can serve, so the loop continues
+ * until the notifications finish, for at most STOP_US.
+ *
+ * Threading: qfs_session_stop may be called from any thread. The owner of the QfsFs creates,
+ * runs and frees the session.
  */
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
@@ -47,42 +53,47 @@
 #include <unistd.h>
 
 #define SPIN_US 75
-/* Requests keep coming while the last one is no older than this. */
+/* The session counts as active if the last request arrived within this time. */
 #define ACTIVE_US 10000
 #define RESCUE_US 1000
-/* So many requests in a row that were waiting already are a backlog; a few are usual, since the
- * kernel sends RELEASE beside what comes next. With two processors sharing the work was measured to
- * cost half the throughput, with one client as with four. */
+/* A backlog is this many consecutive requests that were already waiting when they were read. A
+ * few are normal, because the kernel sends RELEASE concurrently with the next request. Other
+ * threads help with a backlog only if there are at least BACKLOG_PROCESSORS_MIN CPUs. On two
+ * CPUs, sharing the work was measured to halve the throughput, with one client and with four. */
 #define BACKLOG 16
 #define BACKLOG_PROCESSORS_MIN 4
-/* With fewer in a row a thread does the nodes' work for its request at once; with more it
- * batches. */
+/* If fewer than this many consecutive requests were already waiting, a thread does the nodes'
+ * work for its request immediately. Otherwise it batches that work. */
 #define INLINE_BACKLOG 3
-/* ... and for so long after somebody else's request had to wait for that. */
+/* After inline execution has delayed another process's request, threads batch the nodes' work
+ * for this long. */
 #define INLINE_PAUSE_US 10000
-/* Nodes are left asleep no longer than this, and than a quick request takes. */
+/* Maximum time for which a batch delays the nodes' work, apart from the time to finish one quick
+ * request. */
 #define BATCH_US 200
-/* A READ of more bytes than this may be worth another thread. */
+/* A READ of more than this many bytes makes the listener hand its role to another thread. */
 #define HEAVY_READ 65536
 #define STOP_US 500000
-/* So long the end waits for threads that are kept by disks. */
+/* Maximum time that shutdown waits for threads that are blocked on a disk. */
 #define HELD_UP_US 1000000
 #define BUFFERS_MAX 8
-/* From here on a WRITE's bytes stay in the receive buffer and the thread gets another one. */
+/* A WRITE of at least this many bytes keeps the receive buffer instead of copying it, and the
+ * thread gets a new buffer. */
 #define TAKE_MIN 65536
 
 typedef struct {
   QfsSession *session;
-  struct fuse_buf buf; /* mem: malloc'ed by libfuse, of its size */
-  gboolean taken;      /* the current request's bytes went to a GBytes */
-  pid_t pid;           /* whose request the current one is */
+  /* The receive buffer. libfuse allocates `mem` with malloc and chooses its size. */
+  struct fuse_buf buf;
+  gboolean taken; /* TRUE if a GBytes has taken ownership of the receive buffer. */
+  pid_t pid;      /* The thread that sent the current request. */
   guint opcode;
-  gboolean is_of_queue; /* of io_uring: it is no listener */
+  gboolean is_of_queue; /* TRUE for an io_uring queue thread, which is never the listener. */
   gboolean may_run_inline;
-  gint64 now;        /* when the current request came */
-  gint64 since_us;   /* qfs_session_since_us */
-  gint64 batched_us; /* since when nodes are left asleep; 0: none are */
-  gboolean releases; /* ... which ends with the current request */
+  gint64 now;        /* Arrival time of the current request. */
+  gint64 since_us;   /* Start time of the system call behind the current request. */
+  gint64 batched_us; /* Start time of the current batch of node work, or 0 if there is none. */
+  gboolean releases; /* TRUE if the batch ends after the current request. */
 } Worker;
 
 struct QfsSession {
@@ -90,36 +101,43 @@ struct QfsSession {
   int stop_fd;
   GMutex lock;
   GCond wake;
-  gboolean listening; /* lock: some thread is the listener */
-  gboolean offered;   /* lock: ... none is, and a sleeping thread was woken to be it */
-  guint sleeping;     /* lock: threads in g_cond_wait */
-  /* lock: of these, who do not look by themselves whether the listener got stuck: none while
-   * requests come */
+  gboolean listening; /* Under lock: TRUE while some thread is the listener. */
+  gboolean offered;   /* Under lock: TRUE if a sleeping thread was woken to become the listener. */
+  guint sleeping;     /* Under lock: number of threads that are waiting on `wake`. */
+  /* Under lock: number of sleeping threads that wait without a timeout, and so would not notice
+   * a stuck listener. It is 0 while requests keep arriving. */
   guint dozing;
-  guint backlog_max; /* constant */
-  guint backlog;     /* the listener's: requests in a row that were waiting already */
-  /* atomic: pid whose request, the last one, was served by an inline thread; 0: none */
+  guint backlog_max; /* Backlog at which the listener hands over its role; constant. */
+  /* Number of consecutive requests that were already waiting when they were read. Only the
+   * listener uses this field. */
+  guint backlog;
+  /* Atomic: the client thread that sent the last request, if that request was executed inline,
+   * or 0. */
   gint inline_for;
-  gint64 inline_from_us; /* the listener's */
-  gboolean ended;        /* lock; set by the listener */
-  guint running;         /* lock: threads */
-  GCond over;            /* one of them ended */
-  gboolean failed;       /* lock */
-  gint64 last_us;        /* lock: when the last request came; else the listener's own */
-  gint64 stop_by_us;     /* the listener's: 0, or the end of the serving after a stop */
-  gint stopping;         /* atomic */
-  gint announced;        /* atomic: ready was called */
-  gint rests;            /* atomic: the listener sleeps, and reads no request */
-  gint64 drained_us;     /* atomic: when the listener last found no request waiting */
+  /* Inline execution is disabled until this time. Only the listener uses this field. */
+  gint64 inline_from_us;
+  gboolean ended;  /* Under lock: set by the listener when no more requests will arrive. */
+  guint running;   /* Under lock: number of session threads that have not exited. */
+  GCond over;      /* Signalled when the session ends and when a thread exits. */
+  gboolean failed; /* Under lock: TRUE if reading from the kernel failed. */
+  /* Arrival time of the last request. It is written under the lock, and only the listener may
+   * read it without the lock. */
+  gint64 last_us;
+  /* Deadline for serving requests after a stop, or 0. Only the listener uses this field. */
+  gint64 stop_by_us;
+  gint stopping;     /* Atomic: set by qfs_session_stop. */
+  gint announced;    /* Atomic: set once the `ready` callback has been invoked. */
+  gint rests;        /* Atomic: set while the listener sleeps in poll(2). */
+  gint64 drained_us; /* Atomic: the last time at which the listener found no request waiting. */
 };
 
 static __thread Worker *current_worker;
 
-/* --- receive buffers: process-wide pool, since a GBytes may outlive the session --- */
+/* --- Receive buffers. The pool is process-wide because a GBytes may outlive the session. --- */
 
 static GMutex buffers_lock;
-static void *buffers[BUFFERS_MAX]; /* buffers_lock */
-static guint n_buffers;            /* buffers_lock */
+static void *buffers[BUFFERS_MAX]; /* Free buffers, protected by buffers_lock. */
+static guint n_buffers;            /* Number of free buffers, protected by buffers_lock. */
 
 static void buffer_release(gpointer mem) {
   g_mutex_lock(&buffers_lock);
@@ -185,7 +203,8 @@ gboolean qfs_session_has_read(QfsSession *session, gint64 until_us) {
   QfsUring *uring = qfs_transport_uring(session->fs);
   if (uring != NULL && qfs_uring_queues(uring) > 0)
     return qfs_uring_has_read(uring, until_us);
-  /* One that is being copied from the kernel is not told by poll(2). */
+  /* poll(2) does not report a request that the listener is currently reading, so an empty device
+   * is conclusive only while the listener sleeps. */
   return __atomic_load_n(&session->drained_us, __ATOMIC_SEQ_CST) > until_us ||
          (poll(&device, 1, 0) == 0 && g_atomic_int_get(&session->rests));
 }
@@ -202,15 +221,15 @@ void qfs_session_hand_over(void) {
   g_mutex_unlock(&session->lock);
 }
 
-/* Nobody waits for the answer, or it is no request of its own. */
+/* Returns TRUE for background requests, for which no process waits. */
 static gboolean is_by_the_way(const struct fuse_in_header *header) {
   return header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR ||
          header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET ||
          header->opcode == FUSE_INTERRUPT;
 }
 
-/* May the thread that serves this request do the work of nodes for it? Others' requests must not
- * queue up behind that. */
+/* Decides whether the thread that serves this request may also do the nodes' work for it. That
+ * is allowed only while it does not make other processes' requests queue up. */
 static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now) {
   QfsSession *session = worker->session;
   const struct fuse_in_header *header = worker->buf.mem;
@@ -223,7 +242,7 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
     g_atomic_int_set(&session->inline_for, 0);
 }
 
-/* --- receiving --- */
+/* --- Receiving requests --- */
 
 static void announce(gconstpointer request, gpointer data) {
   QfsFs *fs = data;
@@ -236,7 +255,7 @@ static void announce(gconstpointer request, gpointer data) {
     const struct fuse_write_in *write = (const void *)(header + 1);
     qfs_handle_announce_write(fs, write->fh);
   }
-  /* write(2) may begin with them */
+  /* A write(2) may begin with one of these requests, so they show that the thread is not idle. */
   if (header->opcode == FUSE_GETXATTR || header->opcode == FUSE_GETATTR)
     qfs_handle_announce_question(fs, header->nodeid, (pid_t)header->pid);
   if (header->opcode != FUSE_RELEASE ||
@@ -246,7 +265,8 @@ static void announce(gconstpointer request, gpointer data) {
   qfs_handle_announce_release(fs, release->fh);
 }
 
-/* After a stop: TRUE when the loop may end. */
+/* Returns TRUE if the loop may end after a stop, because the notifications have finished or the
+ * deadline has passed. */
 static gboolean may_end(QfsSession *session) {
   gint64 now = g_get_monotonic_time();
   if (session->stop_by_us == 0) {
@@ -256,7 +276,8 @@ static gboolean may_end(QfsSession *session) {
   return now >= session->stop_by_us || qfs_notify_is_idle(session->fs->notify);
 }
 
-/* Sleeps until there is something to do. */
+/* Sleeps until a request arrives or the session is stopped. After a stop, sleeps for at most 5
+ * ms. */
 static void wait_for_request(QfsSession *session) {
   struct pollfd fds[2] = {{.fd = fuse_session_fd(session->fs->se), .events = POLLIN},
                           {.fd = session->stop_fd, .events = POLLIN}};
@@ -266,14 +287,16 @@ static void wait_for_request(QfsSession *session) {
   g_atomic_int_set(&session->rests, 0);
 }
 
-/* Requests keep coming, and nothing is under way whose threads need the processor. */
+/* Returns TRUE if the listener should spin: requests are arriving through /dev/fuse, and no
+ * outstanding engine request needs the CPU. */
 static gboolean spin_pays(const QfsSession *session, gint64 now) {
   return now - session->last_us < ACTIVE_US && g_atomic_int_get(&session->fs->in_flight) == 0 &&
          qfs_transport_uring(session->fs) == NULL;
 }
 
-/* Reads one request into worker->buf. *out_waited: it came after this call began. -EAGAIN: there is
- * none now, and nodes are left asleep. Else <=0: no more will come. */
+/* Reads one request into worker->buf and returns its size. Sets *out_waited if no request was
+ * waiting at first. Returns -EAGAIN instead of sleeping if the worker has a batch of node work
+ * to finish. Any other result of 0 or less means that no more requests will arrive. */
 static int listen_once(Worker *worker, gboolean *out_waited) {
   QfsSession *session = worker->session;
   gint64 spin_until = 0;
@@ -284,7 +307,7 @@ static int listen_once(Worker *worker, gboolean *out_waited) {
     int res = fuse_session_receive_buf(session->fs->se, &worker->buf);
     if (res == -EINTR)
       continue;
-    if (res != -EAGAIN) /* 0: unmounted */
+    if (res != -EAGAIN) /* A result of 0 means that the filesystem was unmounted. */
       return res;
     *out_waited = TRUE;
     __atomic_store_n(&session->drained_us, began_us, __ATOMIC_SEQ_CST);
@@ -302,9 +325,10 @@ static int listen_once(Worker *worker, gboolean *out_waited) {
   }
 }
 
-/* Waits until there is no listener: at once for a thread that comes from its request; for one that
- * slept, until the listening is offered to it, or the listener is stuck. Lock held. FALSE: the loop
- * ended. */
+/* Waits until this thread can become the listener. A thread that has just finished a request
+ * takes the role immediately if it is free. A thread that has slept takes it only if it was
+ * offered, or if the previous listener appears to be stuck. The caller holds session->lock.
+ * Returns FALSE if the session has ended. */
 static gboolean become_listener_locked(QfsSession *session) {
   gboolean slept = FALSE;
   while (!session->ended) {
@@ -336,7 +360,7 @@ static gboolean is_heavy(const struct fuse_buf *buf) {
           read->size > HEAVY_READ);
 }
 
-/* It waits for no disk, as a rule, and moves few bytes. */
+/* Returns TRUE for requests that transfer little data and normally do not wait for a disk. */
 static gboolean is_quick(const struct fuse_buf *buf) {
   const struct fuse_in_header *header = buf->mem;
   const struct fuse_open_in *open = (const void *)(header + 1);
@@ -352,11 +376,11 @@ static gboolean is_quick(const struct fuse_buf *buf) {
   }
 }
 
-/* FALSE: the loop ended. */
+/* Waits until this thread is the listener. Returns FALSE if the session has ended. */
 static gboolean become_listener(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
-  /* it will wait, or end */
+  /* This thread is about to sleep or exit, so it must finish its batch of node work first. */
   if ((session->listening || session->ended) && worker->batched_us != 0) {
     g_mutex_unlock(&session->lock);
     release_nodes(worker);
@@ -367,7 +391,8 @@ static gboolean become_listener(Worker *worker) {
   return listens;
 }
 
-/* Others may listen meanwhile. */
+/* Finishes the worker's batch of node work. The worker first leaves the listener role, so that
+ * another thread can listen meanwhile. */
 static void release_before_sleep(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
@@ -376,7 +401,7 @@ static void release_before_sleep(Worker *worker) {
   release_nodes(worker);
 }
 
-/* The next request into worker->buf. FALSE: no more will come. */
+/* Reads the next request into worker->buf. Returns FALSE if no more requests will arrive. */
 static gboolean receive(Worker *worker) {
   QfsSession *session = worker->session;
   gboolean waited = FALSE;
@@ -407,7 +432,9 @@ static gboolean receive(Worker *worker) {
     g_cond_signal(&session->over);
   } else {
     session->offered = session->offered || (hand_over && session->sleeping > 0);
-    if (session->dozing > 0) /* all: each that listens next may get stuck, too */
+    /* Wake all threads that sleep without a timeout, because each subsequent listener may also
+     * get stuck. */
+    if (session->dozing > 0)
       g_cond_broadcast(&session->wake);
     else if (session->offered)
       g_cond_signal(&session->wake);
@@ -418,14 +445,15 @@ static gboolean receive(Worker *worker) {
   return res > 0;
 }
 
-/* --- over io_uring --- */
+/* --- Requests over io_uring --- */
 
 static void serve_from_queue(gpointer request, gpointer data) {
   QfsFs *fs = data;
   const struct fuse_in_header *header = request;
   Worker worker = {.session = fs->session,
                    .buf = {.size = header->len, .mem = request},
-                   .taken = TRUE, /* the buffer is the entry's */
+                   /* The buffer belongs to the io_uring entry and cannot be taken. */
+                   .taken = TRUE,
                    .opcode = header->opcode,
                    .is_of_queue = TRUE,
                    .may_run_inline = TRUE,
@@ -437,7 +465,8 @@ static void serve_from_queue(gpointer request, gpointer data) {
   current_worker = NULL;
 }
 
-/* By another process: a thread that waits for its own daemon could not be killed. */
+/* Causes a STATFS request on this mount by running stat(1). A separate process is used because a
+ * daemon thread that waits for its own mount could not be killed. */
 static void prod(gpointer data) {
   const QfsFs *fs = data;
   char *argv[] = {(char *)"/usr/bin/stat", (char *)"-f", fs->mountpoint, NULL},
@@ -449,7 +478,8 @@ static void prod(gpointer data) {
     g_warning("a request may wait until the next one comes: %s", error->message);
 }
 
-/* What comes by /dev/fuse in any case. */
+/* Handles the io_uring side of requests that always arrive through /dev/fuse. INIT selects the
+ * transport, and INTERRUPT waits until its target request has been received. */
 static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
   const struct fuse_interrupt_in *interrupt = (const void *)(header + 1);
   if (header->opcode == FUSE_INIT)
@@ -458,7 +488,7 @@ static void prepare_for_queues(QfsFs *fs, const struct fuse_in_header *header) {
     qfs_uring_wait_for_earlier(qfs_transport_uring(fs), interrupt->unique + 1);
 }
 
-/* --- serving --- */
+/* --- Serving requests --- */
 
 static gpointer serve(gpointer data) {
   Worker *worker = data;
@@ -481,7 +511,7 @@ static gpointer serve(gpointer data) {
       release_nodes(worker);
     if (worker->taken)
       worker->buf.mem = NULL;
-    /* The first request is INIT, and it has been answered. */
+    /* The first request is always INIT, so the mount is ready once that request has been served. */
     if (!g_atomic_int_get(&session->announced) &&
         g_atomic_int_compare_and_exchange(&session->announced, 0, 1))
       qfs_fs_serving(fs);
@@ -497,7 +527,7 @@ static gpointer serve(gpointer data) {
   return NULL;
 }
 
-/* --- life --- */
+/* --- Lifetime of the session --- */
 
 QfsSession *qfs_session_new(QfsFs *fs) {
   QfsSession *session = g_new0(QfsSession, 1);
@@ -510,7 +540,8 @@ QfsSession *qfs_session_new(QfsFs *fs) {
   return session;
 }
 
-/* FALSE: disks keep some of the threads. */
+/* Waits for the session to end and its threads to exit. Returns FALSE if some threads are still
+ * blocked on a disk after HELD_UP_US. */
 static gboolean wait_for_threads(QfsSession *session) {
   gint64 until_us = G_MAXINT64;
   g_mutex_lock(&session->lock);
@@ -518,7 +549,7 @@ static gboolean wait_for_threads(QfsSession *session) {
     if (session->ended && until_us == G_MAXINT64)
       until_us = g_get_monotonic_time() + HELD_UP_US;
     if (until_us == G_MAXINT64)
-      g_cond_wait(&session->over, &session->lock); /* the listener ends first */
+      g_cond_wait(&session->over, &session->lock); /* The listener signals when the session ends. */
     else
       g_cond_wait_until(&session->over, &session->lock, until_us);
   }
@@ -536,9 +567,11 @@ int qfs_session_run(QfsSession *session) {
   for (guint i = 0; i < fs->threads; i++)
     workers[i].session = session;
 
-  sigset_t all, before; /* signals are the calling thread's business */
+  /* Session threads block signals, so that the calling thread handles them. */
+  sigset_t all, before;
   sigfillset(&all);
-  sigdelset(&all, SIGBUS); /* caught where it happens: storage/sqlite/shm_guard.h */
+  /* SIGBUS must be handled by the thread that caused it (storage/sqlite/shm_guard.h). */
+  sigdelset(&all, SIGBUS);
   pthread_sigmask(SIG_SETMASK, &all, &before);
   session->running = fs->threads;
   for (guint i = 0; i < fs->threads; i++)
@@ -547,7 +580,8 @@ int qfs_session_run(QfsSession *session) {
   const gboolean have_ended = wait_for_threads(session);
   if (qfs_transport_uring(fs) != NULL)
     qfs_uring_stop(qfs_transport_uring(fs), HELD_UP_US);
-  if (!have_ended) /* they go on with all that when their disks answer */
+  /* Do not free the workers: blocked threads will use them when their disks respond. */
+  if (!have_ended)
     return session->failed ? -1 : 0;
   for (guint i = 0; i < fs->threads; i++)
     g_thread_join(threads[i]);
@@ -561,7 +595,7 @@ void qfs_session_stop(QfsSession *session) {
   int saved = errno;
   g_atomic_int_set(&session->stopping, 1);
   if (write(session->stop_fd, &one, sizeof one) < 0) {
-    /* Full: it was asked for already. */
+    /* The eventfd is full, so a stop has already been requested. */
   }
   errno = saved;
 }

@@ -1,11 +1,13 @@
-/* transport.c - see transport.h. */
+/* transport.c - intercepts the replies of libfuse, to add INIT flags and to route replies to
+ * io_uring. */
 #include "fs/fuse/transport.h"
 
 #include <linux/fuse.h>
 #include <unistd.h>
 
-/* Of flags2. A reader beside a replacing writer reads past the page cache, pinned to one version. A
- * fill of mapped pages is no read(2): it gets the newest version (fs/file/handle.h H3). */
+/* Bits of the flags2 field of INIT. DIRECT_IO_ALLOW_MMAP is needed because a reader of a file
+ * that is being replaced bypasses the page cache, and must still be able to map the file. Its
+ * read(2) calls see one pinned version, whereas mapped pages get the newest version. */
 #define DIRECT_IO_ALLOW_MMAP (1u << (36 - 32))
 #define OVER_IO_URING (1u << (41 - 32))
 
@@ -23,7 +25,8 @@ static ssize_t write_answer(int fd, struct iovec *iov, int count, void *user_dat
   QfsFs *fs = user_data;
   QfsUring *uring = qfs_transport_uring(fs);
   const struct fuse_out_header *header = iov[0].iov_base;
-  /* Notifications have no number, and the kernel sends nothing else before INIT is answered. */
+  /* Notifications have a request ID of 0. The first message with another ID is the reply to
+   * INIT, because the kernel sends no other request before that reply. */
   if (g_atomic_int_get(&fs->init_answered) || header->unique == 0)
     return uring != NULL && qfs_uring_answer(uring, iov, count) ? (ssize_t)header->len
                                                                 : writev(fd, iov, count);

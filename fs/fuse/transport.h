@@ -1,14 +1,18 @@
-/* transport.h - the way of answers to the kernel: /dev/fuse, or io_uring (uring.h).
+/* transport.h - sends replies to the kernel through /dev/fuse or io_uring (uring.h).
  *
- * libfuse 3.14 knows neither io_uring, nor the flag that lets the kernel map files MAP_SHARED that
- * are read past its page cache (Linux 6.6). So all that it writes comes through here, and the flags
- * are put into its answer to INIT.
+ * libfuse 3.14 supports neither io_uring nor the flag that allows MAP_SHARED mappings of files
+ * opened for direct I/O (Linux 6.6). This module therefore intercepts everything that libfuse
+ * writes, and adds the missing flags to the reply to INIT.
  *
- * So is HANDLE_KILLPRIV_V2 (Linux 5.11): the daemon takes set-id bits away. In return the kernel
- * remembers that a file has no privileges, and no longer asks before each write. Not on a shared
- * store, where another host may give it some.
+ * It also adds HANDLE_KILLPRIV_V2 (Linux 5.11), which makes the daemon responsible for clearing
+ * set-id bits. In return, the kernel remembers that a file has no privileges and stops asking
+ * before each write. A multi-host store does not use this flag, because another host may add
+ * privileges to a file.
  *
- * Threading: any thread, but where a function says otherwise.
+ * Threading: any thread may call these functions, except where a function's comment says
+ * otherwise.
+ *
+ * Errors: if io_uring is unavailable, the mount uses /dev/fuse and records the reason.
  */
 #pragma once
 
@@ -17,17 +21,19 @@
 
 G_BEGIN_DECLS
 
-/* After fuse_session_mount, before the first request is taken. */
+/* Starts intercepting the output of libfuse. Call this after fuse_session_mount and before the
+ * first request is read. */
 void qfs_transport_open(QfsFs *fs);
-/* By the thread that has read `request`, an INIT, before it serves it. Sets fs->uring if the mount
- * wants io_uring and can have it. */
+/* Sets fs->uring if io_uring is both requested and available. The thread that has read the INIT
+ * request, `request`, calls this before serving it. */
 void qfs_transport_choose(QfsFs *fs, gconstpointer request, const QfsUringHooks *hooks);
-/* NULL: all requests come by /dev/fuse. */
+/* Returns the io_uring queues, or NULL if all requests arrive through /dev/fuse. */
 static inline QfsUring *qfs_transport_uring(QfsFs *fs) {
   return g_atomic_pointer_get(&fs->uring);
 }
-/* For `status`; `fs` is the QfsFs. 0: it is /dev/fuse, and *out_why is a constant phrase, or NULL
- * for a shared store, which has no other way. */
+/* Returns the number of io_uring queues of the QfsFs `fs`, for `quorumfs status`. If the mount
+ * uses /dev/fuse, returns 0 and sets *out_why to a static string with the reason, or to NULL for
+ * a multi-host store, which never uses io_uring. */
 guint qfs_transport_queues(gpointer fs, const char **out_why);
 
 G_END_DECLS

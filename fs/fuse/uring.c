@@ -1,8 +1,13 @@
-/* uring.c - see uring.h.
+/* uring.c - the queues and threads that serve FUSE requests over io_uring.
  *
- * An entry: STARTING -> ARMED -> SERVING -> (WAITING for its answer ->) ARMED ... -> ENDED
+ * An entry passes through these states. It is WAITING only if its reply is produced
+ * asynchronously.
+ *   STARTING -> ARMED -> SERVING -> (WAITING ->) ARMED ... -> ENDED
  *
- * Each queue has a lock of its own. The *keeper* thread makes threads by U2 and U3, and prods by U4.
+ * Each queue has its own lock. A supervisor thread, the "keeper", starts a new thread when all
+ * threads of a queue are busy or when a finished reply is stuck behind a blocked thread. It also
+ * triggers an extra request when a queue may hold requests that no entry has fetched. See
+ * uring.h.
  */
 #include "fs/fuse/uring.h"
 
@@ -22,7 +27,8 @@
 /* The keeper looks each RESCUE_US for so long after a request. */
 #define ACTIVE_US 10000
 #define EARLIER_US 100000
-/* A prod keeps umount(8) out for a moment. Mostly a commit comes before this, and none is needed. */
+/* Delay before an extra request is sent to unblock a queue. That request briefly blocks
+ * umount(8), and usually a commit makes it unnecessary before the delay ends. */
 #define PROD_AFTER_US 50000
 /* A prod that has not come after so long has not found the mount. */
 #define PROD_US G_USEC_PER_SEC
@@ -207,8 +213,9 @@ static int reap(Thread *thread) {
   return result;
 }
 
-/* Submits, and waits for a request. Not 0: none will come. It spins first, as session.c does. The
- * kernel then finds no idle processor for the caller, and to wake one takes longer than a request. */
+/* Submits the entry and waits for a request. A nonzero result means that no request will arrive.
+ * The thread spins first, as in session.c. The kernel then finds no idle CPU for the caller,
+ * which helps because waking a CPU takes longer than serving a request. */
 static int receive(Thread *thread) {
   Entry *entry = thread->entry;
   QfsUring *uring = entry->queue->uring;

@@ -1,20 +1,31 @@
-/* uring.h - FUSE over io_uring (Linux 6.14): a queue of requests for each processor.
+/* uring.h - FUSE over io_uring (Linux 6.14), with one request queue per CPU.
  *
- * The kernel puts a request into the queue of the processor on which its caller runs. It hands the
- * request to an *entry*: a buffer that a thread has registered, and that waits (is *armed*). The
- * answer *commits* the entry, which arms it again. INIT, FORGET, INTERRUPT and notifications stay on
- * /dev/fuse. Source: Documentation/filesystems/fuse/fuse-io-uring.rst of Linux.
+ * The kernel puts each request into the queue of the CPU on which the caller runs. It delivers
+ * the request to an "entry", which is a buffer that a daemon thread has registered. An entry
+ * that is waiting for a request is "armed". Sending the reply "commits" the entry, which arms it
+ * again. INIT, FORGET, INTERRUPT and notifications still use /dev/fuse. See
+ * Documentation/filesystems/fuse/fuse-io-uring.rst in the Linux source.
  *
- * The kernel copies a request in the thread that armed the entry. A disk may keep that thread. So:
- *  U1. A thread has one entry, and commits it only when it has nothing else to do.
- *  U2. A thread whose answer comes later waits for it. Its queue gets another thread, as does one
- *      whose threads have all been busy for a millisecond. Threads end only with the mount.
- *  U3. If the answer is there and the thread is held up, a new thread takes its entry over.
- *  U4. A new entry gets no request that waits already: only a commit fetches those. So unless a
- *      commit soon finds the queue empty, somebody sends one more request on that processor (`prod`).
- * The queues have no common order. Who needs one asks for it: qfs_uring_wait_for_earlier.
+ * The kernel copies a request in the context of the thread that armed the entry, and that thread
+ * may be blocked on a disk. The following rules keep requests from being stuck behind such a
+ * thread.
+ *   U1. Each thread has one entry, and commits it only when the thread has nothing else to do.
+ *   U2. If a reply is produced asynchronously, the thread waits for it and its queue gets
+ *       another thread. A queue also gets another thread when all of its threads have been busy
+ *       for a millisecond. Threads exit only at unmount.
+ *   U3. If a reply is ready while the entry's thread is blocked, a new thread takes over the
+ *       entry.
+ *   U4. A newly registered entry does not receive requests that are already waiting; only a
+ *       commit fetches those. Unless a commit soon finds the queue empty, the `prod` hook causes
+ *       one more request to be sent on that CPU.
  *
- * Threading: any thread, but for new, start, stop, hang_up and free, which come in this order.
+ * Requests in different queues are not ordered. A request that needs ordering must call
+ * qfs_uring_wait_for_earlier.
+ *
+ * Threading: qfs_uring_new, _start, _stop, _hang_up and _free are called in that order. Any
+ * thread may call the other functions.
+ *
+ * Errors: if io_uring cannot be set up, the kernel continues to use /dev/fuse.
  */
 #pragma once
 
@@ -25,45 +36,58 @@ G_BEGIN_DECLS
 
 typedef struct QfsUring QfsUring;
 
-/* A request is laid out as a read of /dev/fuse would have it. */
+/* Callbacks from the queue threads. Each request has the layout that a read of /dev/fuse
+ * returns. */
 typedef struct {
-  /* It counts as read when this returns. Must not wait for a disk. */
+  /* Called first for each request, which counts as read when this hook returns. The hook must
+   * not wait for a disk. */
   void (*announce)(gconstpointer request, gpointer data);
-  /* Answers it by qfs_uring_answer, now or later. The bytes are gone with the answer. */
+  /* Serves the request and replies through qfs_uring_answer, immediately or later. The request's
+   * buffer becomes invalid when the reply is sent. */
   void (*serve)(gpointer request, gpointer data);
-  /* U4. Has a request sent from the processor of the calling thread, and does not wait for it. */
+  /* Causes a FUSE request to be sent from the calling thread's CPU, without waiting for it. The
+   * resulting commit fetches any requests that are stuck in that CPU's queue. */
   void (*prod)(gpointer data);
   gpointer data;
 } QfsUringHooks;
 
-/* For the connection `device`, whose requests and answers have at most `payload_max` bytes behind
- * their headers. NULL: this process can't have it, and *out_why is a constant phrase. */
+/* Creates the queues for the FUSE connection `device`. Requests and replies carry at most
+ * `payload_max` bytes after their headers. If this process cannot use io_uring, returns NULL and
+ * sets *out_why to a static string with the reason. */
 QfsUring *qfs_uring_new(int device, gsize payload_max, const QfsUringHooks *hooks,
                         const char **out_why);
-/* INIT was answered with FUSE_OVER_IO_URING. The kernel holds requests back until each queue has an
- * entry; if it refuses one, it goes on with /dev/fuse. */
+/* Starts the queues. Call this after replying to INIT with FUSE_OVER_IO_URING. The kernel holds
+ * requests back until every queue has an entry. If the kernel rejects an entry, it falls back to
+ * /dev/fuse. */
 void qfs_uring_start(QfsUring *uring);
-/* 0: the kernel has refused an entry before any request came. */
+/* Returns the number of queues, or 0 if the kernel rejected an entry before any request arrived. */
 guint qfs_uring_queues(QfsUring *uring);
 
-/* Takes what would be written to /dev/fuse. FALSE: it answers no request of these queues. */
+/* Sends a reply, given in the format that would be written to /dev/fuse. Returns FALSE if the
+ * reply does not belong to a request from these queues. */
 gboolean qfs_uring_answer(QfsUring *uring, const struct iovec *parts, int n);
-/* Is an answer to this thread not committed yet? Then it sleeps, and has not heard of it. */
+/* Returns TRUE if a reply to `thread` is ready but not yet committed. Such a thread is still
+ * asleep in the kernel. */
 gboolean qfs_uring_holds_answer(QfsUring *uring, pid_t thread);
 
-/* Was every request announced that was sent until then, a monotonic time that is past? If not, the
- * threads are asked to look. Does not wait. */
+/* Returns TRUE if every request sent before the monotonic time `until_us` has been passed to the
+ * `announce` hook. Otherwise asks the queue threads to check for requests and returns FALSE
+ * without waiting. `until_us` must not be in the future. */
 gboolean qfs_uring_has_read(QfsUring *uring, gint64 until_us);
-/* Waits until each request with a lesser number was announced, and served or answered. For the
- * latter it waits 0.1 s at most: a disk may hold one up. */
+/* Waits until every request with an ID below `unique` has been announced, and then until each
+ * has been served or has received its reply. The second wait lasts at most 0.1 s, because a
+ * request may be blocked on a disk. */
 void qfs_uring_wait_for_earlier(QfsUring *uring, guint64 unique);
 
-/* New requests get ENOTCONN from now on. Waits `patience_us` at most for those in `serve`. */
+/* Makes all new requests fail with ENOTCONN, and waits at most `patience_us` for the threads
+ * that are in the `serve` hook. */
 void qfs_uring_stop(QfsUring *uring, gint64 patience_us);
-gboolean qfs_uring_is_held_up(QfsUring *uring); /* some thread is in `serve` */
-/* Commits what is answered, and ends the threads that are not held up. Armed entries would keep the
- * connection open. */
+/* Returns TRUE if a thread is still in the `serve` hook. */
+gboolean qfs_uring_is_held_up(QfsUring *uring);
+/* Commits all finished replies and terminates the threads that are not blocked. This is
+ * necessary because armed entries would keep the FUSE connection open. */
 void qfs_uring_hang_up(QfsUring *uring);
-void qfs_uring_free(QfsUring *uring); /* not while it is held up */
+/* Frees the queues. Must not be called while qfs_uring_is_held_up returns TRUE. */
+void qfs_uring_free(QfsUring *uring);
 
 G_END_DECLS

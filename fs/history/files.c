@@ -1,5 +1,5 @@
-/* files.c - names, values and extended attributes in a moment. An open file is a PastFile with the
- * whole record. */
+/* files.c - lookups, reads and extended attributes of files in a snapshot. An open file is
+ * represented by a PastFile that holds the complete record. */
 #include "fs/history/history_private.h"
 #include "storage/record/xattrs.h"
 
@@ -13,7 +13,8 @@ static gboolean is_top(fuse_ino_t ino) {
   return ino == PAST_AT || ino == PAST_SNAPSHOTS;
 }
 
-/* Takes `shown` over, which may be NULL. */
+/* Fetches the record of `key` in a snapshot. Takes ownership of `shown`, the record that the
+ * kernel already knows, which may be NULL. */
 static void get(QfsCall *call, guint64 moment, const char *key, QfsRecord *shown,
                 QfsCallDone done) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
@@ -34,7 +35,8 @@ static void looked_up(QfsCall *call, QfsRequest *request) {
 static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   gboolean is_too_long;
   PastFile dir;
-  if (!qfs_name_is_valid(name, &is_too_long)) { /* "." and "..": by a file handle, as of NFS */
+  /* "." and ".." are looked up only through file handles, as NFS does. */
+  if (!qfs_name_is_valid(name, &is_too_long)) {
     fuse_reply_err(req, is_too_long ? ENAMETOOLONG : ESTALE);
   } else if (is_top(parent)) {
     past_lookup_moment(req, parent, name);
@@ -78,7 +80,8 @@ static void reply_open(QfsCall *call, guint64 moment, const QfsRecord *record) {
 }
 
 static void got_whole(QfsCall *call, QfsRequest *request) {
-  if (request->status == QFS_NOT_FOUND) /* it was there when its name was looked up */
+  /* The file existed at lookup, so its absence now is an I/O error. */
+  if (request->status == QFS_NOT_FOUND)
     request->status = QFS_IO;
   if (request->status == QFS_OK)
     reply_open(call, request->moment, request->record);
@@ -160,7 +163,7 @@ static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 
 /* ---- extended attributes ---- */
 
-/* NULL: the request is answered. */
+/* Returns the inode's extended attributes, or NULL after replying to the request with an error. */
 static GBytes *xattrs_of(fuse_req_t req, fuse_ino_t ino) {
   PastFile file;
   if (is_top(ino))

@@ -1,15 +1,18 @@
-/* history.h - the past as files: .quorumfs/at and .quorumfs/snapshots, and all below them.
+/* history.h - presents snapshots as read-only files below .quorumfs/at and .quorumfs/snapshots.
  *
- * A moment never changes, so none of the rules of fs/kernel about caches and open files apply. The
- * past has nodes of its own, and the kernel's requests are routed by their numbers.
+ * A snapshot never changes, so the rules for caching and for open handles of live files do not
+ * apply here. Files in snapshots have their own inodes, and each kernel request is routed by its
+ * inode number.
  *
- *   routing.c    which requests are for the past; refuses those that would change it
- *   inodes.c      the nodes that the kernel knows, and their attributes
- *   snapshots.c    the two directories of moments; making and ending snapshots
- *   files.c      names, values and extended attributes in a moment
- *   listing.c    directories
+ *   routing.c    routes requests to this module and rejects modifications
+ *   inodes.c     the snapshot inodes that the kernel knows, and their attributes
+ *   snapshots.c  the two top directories; creating and deleting named snapshots
+ *   files.c      lookups, reads and extended attributes within a snapshot
+ *   listing.c    directory listings
  *
- * Threading: any thread.
+ * Errors: failures are sent to the kernel as errno replies.
+ *
+ * Threading: any thread may call these functions.
  */
 #pragma once
 
@@ -17,12 +20,16 @@
 
 G_BEGIN_DECLS
 
+/* Creates an empty table of snapshot inodes. */
 QfsPastNodes *qfs_past_nodes_new(void);
+/* Frees the table and all inodes in it. */
 void qfs_past_nodes_free(QfsPastNodes *nodes);
 
-/* `ops` are those for living files. They go to fs->living_ops, and routes take their place. */
+/* Saves `ops`, the FUSE operations for live files, in fs->living_ops. Then replaces them in
+ * `ops` with wrappers that dispatch each request by its inode number. */
 void qfs_past_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);
-/* The entry of "at" or "snapshots" in .quorumfs. FALSE: `name` is neither. */
+/* Fills in the directory entry of .quorumfs/at or .quorumfs/snapshots. Returns FALSE if `name`
+ * is neither "at" nor "snapshots". */
 gboolean qfs_past_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out);
 
 G_END_DECLS

@@ -1,10 +1,14 @@
-/* inodes.c - the nodes of the past that the kernel knows, and their attributes.
+/* inodes.c - the table of snapshot inodes that the kernel knows, and their attributes.
  *
- * Numbers are hashes of 63 bits, with the top bit set, so no living file has one.
- *  - A node's number is made of its moment and its file's number: names of one file share it.
- *  - st_ino of a directory is the same. Else `diff -r` would skip it as unchanged.
- *  - st_ino of any other file is made of its number and its version's birth. So it stays from
- *    moment to moment while the file is unchanged, and backup programs read the file once.
+ * Inode numbers are 63-bit hashes with the top bit set, so they never collide with those of live
+ * files.
+ * - The FUSE inode number is a hash of the snapshot and the file's number, so hard links to one
+ *   file share it.
+ * - A directory's st_ino equals its FUSE inode number and therefore differs between snapshots.
+ *   Otherwise `diff -r` would skip the directory as unchanged.
+ * - The st_ino of any other file is a hash of the file's number and the operation that created
+ *   its version (`birth`). It stays the same across snapshots while the file is unchanged, so
+ *   backup programs read the file only once.
  */
 #include "fs/history/history_private.h"
 #include "fs/util/errno_map.h"
@@ -18,14 +22,14 @@
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
 typedef struct {
-  fuse_ino_t ino; /* first: the table's key */
+  fuse_ino_t ino; /* Must be the first field, because it is the hash table key. */
   guint64 nlookup;
   PastFile file;
 } Node;
 
 struct QfsPastNodes {
   GMutex lock;
-  GHashTable *by_ino; /* set of Node */
+  GHashTable *by_ino; /* Set of Node, keyed by inode number. */
 };
 
 static void node_free(gpointer data) {
@@ -58,7 +62,7 @@ static struct timespec time_of(gint64 ns) {
   return (struct timespec){.tv_sec = (time_t)((ns - rest) / NS_PER_S), .tv_nsec = (long)rest};
 }
 
-/* A moment keeps no time of last reading, and shows mtime in its place. */
+/* Snapshots do not record atime, so mtime is reported in its place. */
 void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct stat *out) {
   const QfsAttr *attr = &record->attr;
   const gboolean is_directory = record->kind == QFS_KIND_DIRECTORY;
@@ -81,7 +85,9 @@ void past_stat(const QfsFs *fs, guint64 moment, const QfsRecord *record, struct 
       .st_ctim = time_of(attr->ctime_ns)};
 }
 
-/* For root and for who mounted the store: a file that is closed today may have been open then. */
+/* Fills in the attributes of .quorumfs/at or .quorumfs/snapshots. Only root and the mounting
+ * user may enter them, because a file that is protected today may have had looser permissions in
+ * a snapshot. */
 static void top_stat(const QfsFs *fs, fuse_ino_t ino, struct stat *out) {
   const struct timespec mounted = time_of(fs->mounted_ns);
   *out = (struct stat){.st_ino = ino,
@@ -120,9 +126,10 @@ void past_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) 
   fuse_reply_attr(req, &st, LASTING_S);
 }
 
-/* ---- the table ---- */
+/* ---- the inode table ---- */
 
-/* The kernel may know a million nodes. Each open reads the tail again. */
+/* Returns a reference to `record` or a copy without its inline data. This saves memory, because
+ * the kernel may know a million inodes. Each open reads the inline data again. */
 static QfsRecord *without_tail(const QfsRecord *record) {
   if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) == 0)
     return qfs_record_ref(record);
@@ -167,7 +174,7 @@ gboolean past_file_of(fuse_req_t req, fuse_ino_t ino, PastFile *out) {
   return node != NULL;
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 QfsCall *past_call_new(fuse_req_t req, QfsCallRun run) {
   QfsCall *call = qfs_call_new(req, run);

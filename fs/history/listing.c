@@ -1,10 +1,11 @@
-/* listing.c - directories of the past.
+/* listing.c - directory listings within snapshots.
  *
- * An entry's offset is its ordinal, after "." and "..". An open directory keeps one page of
- * entries. Who goes back before that page is listed from the beginning again, which gives the same
- * entries.
+ * The offset of an entry is its position in the listing, counting "." and "..". An open
+ * directory caches one page of entries. If a reader seeks to a position before that page, the
+ * listing restarts from the beginning, which yields the same entries.
  *
- * A moment is held while its root is open, as an open file keeps its room.
+ * A snapshot is pinned while its root directory is open, just as an open file keeps its disk
+ * space.
  */
 #include "fs/history/history_private.h"
 
@@ -14,13 +15,14 @@
 #define PAGE_ENTRIES 1024
 #define DOTS 2
 
-/* Counted by g_atomic_rc_box: the kernel has it, and each call. */
+/* An open directory. It is reference-counted with g_atomic_rc_box: the kernel's handle holds one
+ * reference, and each call in progress holds another. */
 typedef struct {
   fuse_ino_t ino;
-  PastFile dir; /* without a record: one of the two directories of moments */
+  PastFile dir; /* The directory. Its record is NULL for .quorumfs/at and .quorumfs/snapshots. */
   GMutex lock;
-  GPtrArray *page; /* QfsRecord; NULL: none was read */
-  guint64 first;   /* ordinal of its first entry */
+  GPtrArray *page; /* Cached page of QfsRecord entries; NULL before the first read. */
+  guint64 first;   /* Position of the page's first entry in the listing. */
   gboolean more;
 } Listing;
 
@@ -100,17 +102,18 @@ static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info 
   fuse_reply_err(req, 0);
 }
 
-/* ---- the answer ---- */
+/* ---- building the readdir reply ---- */
 
 typedef struct {
   QfsCall *call;
   gboolean plus;
   char *bytes;
   gsize used;
-  GArray *entered; /* fuse_ino_t of the nodes that the answer makes known */
+  GArray *entered; /* Inode numbers (fuse_ino_t) whose lookup count this reply increments. */
 } Answer;
 
-/* `record` NULL: a dot. FALSE: it does not fit. */
+/* Appends one entry to the readdir reply. `record` is NULL for "." and "..". Returns FALSE if
+ * the entry does not fit. */
 static gboolean add_entry(Answer *answer, const Listing *listing, const char *name,
                           const QfsRecord *record, guint64 ordinal) {
   QfsCall *call = answer->call;
@@ -123,7 +126,8 @@ static gboolean add_entry(Answer *answer, const Listing *listing, const char *na
       !qfs_record_is_link(record)) {
     past_enter(call->fs, listing->dir.moment, record, &entry);
     g_array_append_val(answer->entered, entry.ino);
-  } else if (record != NULL) { /* the bare root of a moment has its position as its birth */
+    /* A snapshot's placeholder root has its sequence number in `birth`. */
+  } else if (record != NULL) {
     past_stat(call->fs, listing->dir.record != NULL ? listing->dir.moment : record->birth, record,
               &entry.attr);
   }
@@ -134,7 +138,8 @@ static gboolean add_entry(Answer *answer, const Listing *listing, const char *na
   return TRUE;
 }
 
-/* `page` begins at or before the call's offset. */
+/* Replies to a readdir call with entries from `page`, which must start at or before the call's
+ * offset. */
 static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
   const Listing *listing = call->extra;
   if (qfs_call_claim(call)) {

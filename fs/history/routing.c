@@ -1,4 +1,5 @@
-/* routing.c - a request goes to the operations of the past if its node is one of the past. */
+/* routing.c - dispatches each FUSE request by its inode number, either to the handlers for
+ * snapshots or to the handlers for live files. */
 #include "fs/history/history_private.h"
 
 #include <errno.h>
@@ -9,7 +10,8 @@ static const struct fuse_lowlevel_ops *living_ops(fuse_req_t req) {
   return &((const QfsFs *)fuse_req_userdata(req))->living_ops;
 }
 
-/* Where the past has no such operation, the request ends with `error`. */
+/* Defines the dispatcher of one FUSE operation. If the request is for a snapshot inode and
+ * snapshots have no handler for the operation, the reply is `error`. */
 #define ROUTE(operation, inos, error, parameters, ...)                                             \
   static void route_##operation parameters {                                                       \
     if (!qfs_is_past_ino(inos))                                                                    \
@@ -60,7 +62,8 @@ ROUTE(symlink, dir, EROFS, (Req req, Text target, Ino dir, Text name), target, d
 ROUTE(unlink, dir, EROFS, (Req req, Ino dir, Text name), dir, name)
 ROUTE(rename, dir | to, EROFS, (Req req, Ino dir, Text name, Ino to, Text to_name, unsigned flags),
       dir, name, to, to_name, flags)
-/* As between two filesystems, so that programs copy instead. */
+/* Linking a snapshot file into the live tree fails with EXDEV, as between two file systems, so
+ * that programs fall back to copying. */
 ROUTE(link, ino | dir, qfs_is_past_ino(dir) ? EROFS : EXDEV, (Req req, Ino ino, Ino dir, Text name),
       ino, dir, name)
 /* clang-format on */
@@ -80,7 +83,8 @@ static void route_forget(fuse_req_t req, fuse_ino_t ino, uint64_t nlookup) {
   route_forget_multi(req, 1, &forget);
 }
 
-/* WRITE and FALLOCATE need no route: no file of the past is open for writing. */
+/* WRITE and FALLOCATE need no dispatcher, because a file in a snapshot is never open for
+ * writing. */
 void qfs_past_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
   static gsize once;
   if (g_once_init_enter(&once)) {

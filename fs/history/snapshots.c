@@ -1,8 +1,9 @@
-/* snapshots.c - .quorumfs/at and .quorumfs/snapshots: finding a moment, making and ending a snapshot.
+/* snapshots.c - lookups in .quorumfs/at and .quorumfs/snapshots, and the creation and deletion
+ * of named snapshots.
  *
- * at/ has a directory for each automatic moment, named by its time. Any other time is a symbolic
- * link to the newest moment at or before it, which may be a snapshot. The kernel keeps none of
- * these names.
+ * at/ has one directory for each automatic snapshot, named after its time. Any other time
+ * resolves to a symbolic link to the newest snapshot at or before that time, which may be a
+ * named snapshot. The kernel is not allowed to cache any of these names.
  */
 #include "fs/file/handle.h"
 #include "fs/history/history_private.h"
@@ -17,7 +18,7 @@ static void ask(QfsCall *call, QfsMomentAction action, QfsCallDone done) {
   qfs_call_submit(call, request, done);
 }
 
-/* ---- the root of a moment ---- */
+/* ---- the root directory of a snapshot ---- */
 
 QfsRecord *past_bare_root(const QfsFs *fs, const char *key) {
   QfsRecord *root = qfs_record_new(key);
@@ -111,14 +112,14 @@ void past_lookup_moment(fuse_req_t req, fuse_ino_t parent, const char *name) {
   ask(call, QFS_MOMENTS_LIST, parent == PAST_AT ? found_in_at : found_in_snapshots);
 }
 
-/* ---- making a snapshot ---- */
+/* ---- creating a named snapshot ---- */
 
-/* Some changes are stored after their system call has returned: the emptying of a file that was
- * closed, and the times of a directory. A snapshot waits for those that are owed when it is asked
- * for. */
+/* The pending changes that a new snapshot must wait for. Some changes are stored after their
+ * system call has returned: the truncation of a file that was closed, and the update of a
+ * directory's times. A snapshot must include those that are pending when it is requested. */
 typedef struct {
   QfsFs *fs;
-  GPtrArray *inodes; /* QfsInode, referenced, that are still waited for */
+  GPtrArray *inodes; /* References to the QfsInode objects that still have a pending change. */
 } Owed;
 
 static void owed_free(gpointer data) {
@@ -145,7 +146,8 @@ static void find_owed(Owed *owed) {
   g_mutex_unlock(&owed->fs->lock);
 }
 
-/* FALSE: the call is parked. */
+/* Returns TRUE if all pending changes have been stored. Otherwise, parks the call on an inode
+ * that is still being stored and returns FALSE. */
 static gboolean has_waited(QfsCall *call, Owed *owed) {
   g_mutex_lock(&call->fs->lock);
   while (owed->inodes->len > 0 && !is_storing(owed->inodes->pdata[owed->inodes->len - 1]))
@@ -164,7 +166,8 @@ static void made(QfsCall *call, QfsRequest *request) {
     past_reply_failure(call, request);
 }
 
-/* Twice: a file that is stored changes the times of its directory. */
+/* Waits for pending changes and then creates the snapshot. It waits in two rounds, because
+ * storing a file changes the times of its directory. */
 static void run_mkdir(QfsCall *call) {
   while (has_waited(call, call->extra)) {
     if (call->attempts++ == 2) {
@@ -180,7 +183,7 @@ void past_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
     fuse_reply_err(req, parent != PAST_SNAPSHOTS ? EROFS : ENAMETOOLONG);
     return;
   }
-  if (!g_utf8_validate(name, -1, NULL)) { /* status.json is to name it */
+  if (!g_utf8_validate(name, -1, NULL)) { /* The name must be representable in status.json. */
     fuse_reply_err(req, EILSEQ);
     return;
   }
@@ -192,7 +195,7 @@ void past_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
   run_mkdir(call);
 }
 
-/* ---- ending one ---- */
+/* ---- deleting a named snapshot ---- */
 
 static void ended(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)

@@ -1,4 +1,4 @@
-/* access.c - see access.h. */
+/* access.c - checks mode bits and ACLs for `quorumfs put` and `quorumfs delete`. */
 #include "fs/inode/access.h"
 #include "fs/util/acl.h"
 #include "storage/record/xattrs.h"
@@ -14,8 +14,8 @@ static gboolean is_in_group(gid_t gid, gconstpointer user_data) {
   return is_in;
 }
 
-/* The order of the kernel: the owner has the owner's bits, and an access list counts where the
- * group's are not all clear. */
+/* The checks follow the kernel's order. The owner is judged by the owner bits alone, and an ACL
+ * applies only if at least one group bit is set. */
 gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want) {
   const QfsAttr *attr = &record->attr;
   const guint wanted = (guint)want & 7u;
@@ -38,8 +38,9 @@ static QfsStatus search(const GPtrArray *above, const QfsCaller *caller) {
   return QFS_OK;
 }
 
-/* Both at once, as the kernel asks: where a list lets one group write and another one search, who
- * is in both may do neither for the other. */
+/* Returns TRUE if the caller may add or remove entries in the parent directory. Like the kernel,
+ * this checks write and search permission together. It is not enough that an ACL grants write
+ * permission to one of the caller's groups and search permission to another. */
 static gboolean may_change(const GPtrArray *above, const QfsCaller *caller) {
   return qfs_permits(above->pdata[0], caller, W_OK | X_OK);
 }
@@ -50,7 +51,8 @@ QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const Q
     return status;
   if (file == NULL)
     return may_change(above, caller) ? QFS_OK : QFS_DENIED;
-  /* write(2) takes capabilities from a program that it changes. */
+  /* write(2) would remove a program's file capabilities. A put would not, so it is refused for
+   * such a file. */
   gsize len;
   if (qfs_xattrs_find(file->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL)
     return QFS_DENIED;

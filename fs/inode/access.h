@@ -1,11 +1,11 @@
-/* access.h - who may do what to a file or directory, as the kernel decides it: path_resolution(7),
- * acl(5).
+/* access.h - permission checks that follow the kernel's rules in path_resolution(7) and acl(5).
  *
- * The kernel checks every call on the mount itself. This is for `quorumfs put` and `delete`, which
- * reach the store by way of .quorumfs/rpc: the answers are those that `>` and `rm` get.
- * Capabilities of anybody but root do not count.
+ * The kernel checks ordinary system calls on the mount itself. These functions serve `quorumfs
+ * put` and `quorumfs delete`, which reach the store through .quorumfs/rpc. They give the same
+ * results as a shell redirection and rm(1) would get. Capabilities of users other than root are
+ * ignored.
  *
- * Pure functions, any thread.
+ * Threading: these are pure functions, which any thread may call.
  */
 #pragma once
 
@@ -18,14 +18,17 @@ G_BEGIN_DECLS
 typedef struct {
   uid_t uid;
   gid_t gid;
-  gid_t *groups; /* supplementary ones */
+  gid_t *groups; /* The caller's supplementary groups. */
   guint n_groups;
 } QfsCaller;
 
-/* As access(2): all of R_OK, W_OK, X_OK in `want`. */
+/* Returns TRUE if `caller` has all the permissions in `want`, which is a combination of R_OK,
+ * W_OK and X_OK as in access(2). */
 gboolean qfs_permits(const QfsRecord *record, const QfsCaller *caller, int want);
 
-/* What QfsRequest.may asks, for a put and for a delete. */
+/* Permission checks for QfsRequest.may, for a put and for a delete. `above` holds the records of
+ * the ancestor directories, parent first. `file` is NULL if the key does not exist. Both
+ * functions return QFS_OK or QFS_DENIED. */
 QfsStatus qfs_permits_put(const GPtrArray *above, const QfsRecord *file, const QfsCaller *caller);
 QfsStatus qfs_permits_delete(const GPtrArray *above, const QfsRecord *file,
                              const QfsCaller *caller);

@@ -1,4 +1,4 @@
-/* atime.c - see atime.h. */
+/* atime.c - updates access times in memory and stores them in the background. */
 #include "fs/inode/atime.h"
 #include "fs/fuse/request.h"
 
@@ -14,7 +14,7 @@ void qfs_atime_init(QfsFs *fs, const QfsFsConfig *config) {
   fs->atime_dirs = fs->atime_files && !config->nodiratime;
 }
 
-/* ---- storing ---- */
+/* --- Storing access times --- */
 
 typedef struct {
   QfsFs *fs;
@@ -33,7 +33,7 @@ static void stored(QfsRequest *request, gpointer user_data) {
   qfs_inode_mutated_locked(fs, inode, request, note->generation);
   inode->times_storing = FALSE;
   if (inode->atime_ns <= note->atime_ns)
-    inode->atime_ns = 0; /* stored, or given up */
+    inode->atime_ns = 0; /* The atime is no longer pending, whether or not the request succeeded. */
   GSList *woken = qfs_inode_wake_locked(inode);
   fs->atimes_in_flight--;
   qfs_inode_unref_locked(fs, inode);
@@ -59,8 +59,9 @@ static void arm_locked(QfsFs *fs) {
   qfs_timer_add(fs->timer, g_get_monotonic_time() + G_USEC_PER_SEC, due, fs);
 }
 
-/* The next one to store; NULL: none now. Those that are being changed are left for later: an
- * explicit time must not be overtaken. */
+/* Returns the next atime update to submit, or NULL if none can be submitted now. An inode with
+ * another change in progress is postponed, so that the update cannot overwrite an explicitly set
+ * time. */
 static Note *next_locked(QfsFs *fs) {
   if (fs->atimes_in_flight >= IN_FLIGHT_MAX)
     return NULL;
@@ -111,7 +112,7 @@ void qfs_atime_store_all(QfsFs *fs) {
   store_some(fs);
 }
 
-/* ---- noting ---- */
+/* --- Recording reads --- */
 
 static gboolean is_due(const QfsInode *inode, gint64 now_ns) {
   const QfsAttr *attr = &inode->record->attr;

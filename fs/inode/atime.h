@@ -1,13 +1,14 @@
-/* atime.h - when files were read last, by the rule of "relatime".
+/* atime.h - maintains access times according to the "relatime" rule.
  *
- * An open for reading that is due (atime not later than mtime or ctime, or older than a day) is
- * shown in the attributes, from memory, whenever the kernel asks for them, and stored within a
- * second by a change of the atime alone: that keeps ctime and the version's timestamp
- * (QFS_REQUEST_SETATTR), fails silently, and is not tried again before the next such open. Files
- * that were just read do not get in the way of those who use them: few such changes are under way
- * at a time.
+ * Opening a file for reading updates its atime if the atime is not later than the mtime or
+ * ctime, or is more than a day old. The new atime is reported from memory immediately and is
+ * stored within a second, by a QFS_REQUEST_SETATTR that preserves the ctime and the version's
+ * timestamp. Only a few such requests run at a time, so that they do not slow down users of the
+ * files.
  *
- * Threading: fs->lock, as named.
+ * Errors: a failed update is ignored. It is not retried until another open updates the atime.
+ *
+ * Threading: functions whose names end in _locked require fs->lock.
  */
 #pragma once
 
@@ -15,11 +16,13 @@
 
 G_BEGIN_DECLS
 
-/* What the mount options say. */
+/* Initializes atime handling from the mount options. */
 void qfs_atime_init(QfsFs *fs, const QfsFsConfig *config);
-/* `inode` is being read by a handle with these open(2) flags. */
+/* Records a read of `inode` through a handle with the given open(2) flags, and updates the atime
+ * if an update is due. */
 void qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags);
-/* Unmounting: stores what is remembered, as far as that takes less than a second. */
+/* Starts storing all pending atimes during unmount. Updates that have not started within a
+ * second are dropped. */
 void qfs_atime_store_all(QfsFs *fs);
 
 G_END_DECLS

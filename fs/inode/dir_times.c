@@ -1,5 +1,6 @@
-/* dir_times.c - times of directories: shown at once from memory, and stored within a second, so
- * that making a file costs one put. */
+/* dir_times.c - stores the mtime and ctime of directories in the background. New times are
+ * reported from memory immediately and stored within a second, so that creating a file costs
+ * only one write to the store. */
 #include "fs/fuse/request.h"
 #include "fs/inode/inode.h"
 
@@ -20,7 +21,7 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   if (request->status == QFS_OK && dir->times_ns <= times->times_ns)
     dir->times_ns = 0;
   if (request->status == QFS_NO_QUORUM && dir->named && !g_atomic_int_get(&fs->closing))
-    qfs_inode_touch_dir_locked(fs, dir, times->times_ns); /* again in a second */
+    qfs_inode_touch_dir_locked(fs, dir, times->times_ns); /* Retry in a second. */
   GSList *woken = qfs_inode_wake_locked(dir);
   qfs_inode_unref_locked(fs, dir);
   g_mutex_unlock(&fs->lock);
@@ -29,20 +30,23 @@ static void dir_times_stored(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-/* Another host may have stored later times meanwhile. A time in the future that this host knows is
- * not such a time: its own change came after it (fs/multihost/invalidate.c). */
+/* Returns TRUE if a later mtime in the store should win over this host's update, because another
+ * host may have stored it meanwhile. The exception is a future mtime that this host already
+ * knew: the local change came after it and must replace it (fs/multihost/invalidate.c). */
 static gboolean may_be_overtaken(const QfsFs *fs, const QfsInode *dir) {
   return fs->is_shared && (dir->record == NULL || dir->record->attr.mtime_ns <= dir->times_ns);
 }
 
-/* A directory stays in the queue until its turn, so that a second caller finds it there. */
+/* Each directory stays in the queue until it is processed, so that a concurrent caller can still
+ * find it there. */
 void qfs_fs_store_dir_times(QfsFs *fs) {
   g_mutex_lock(&fs->lock);
   fs->flush_armed = FALSE;
   for (guint n = fs->dirty_dirs.length; n > 0 && fs->dirty_dirs.length > 0; n--) {
     QfsInode *dir = g_queue_pop_head(&fs->dirty_dirs);
     dir->times_dirty = FALSE;
-    /* an explicit time must not be overtaken */
+    /* Postpone the update while another change is in progress, so that it cannot overwrite an
+     * explicitly set time. */
     gboolean later = dir->mutations > 0 || dir->blocked > 0;
     if (later && !g_atomic_int_get(&fs->closing))
       qfs_inode_times_dirty_locked(fs, dir);

@@ -1,4 +1,4 @@
-/* eviction.c - see eviction.h. */
+/* eviction.c - evicts the oldest unused files from the kernel's directory entry cache. */
 #include "fs/inode/eviction.h"
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-#define LEAVE_MAX 2 /* names taken from the kernel for each new one */
-#define LOOK_MAX 8  /* looked at for that */
+#define LEAVE_MAX 2 /* Maximum number of entries evicted for each new inode. */
+#define LOOK_MAX 8  /* Maximum number of eviction candidates examined for each new inode. */
 
 void qfs_crowd_remove_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->crowd_link.data == NULL)
@@ -29,7 +29,9 @@ void qfs_crowd_add_locked(QfsFs *fs, QfsInode *inode) {
   guint leave = 0;
   for (guint i = 0; i < LOOK_MAX && leave < LEAVE_MAX && fs->crowd.length > fs->cached_names; i++) {
     GList *link = g_queue_pop_head_link(&fs->crowd);
-    g_queue_push_tail_link(&fs->crowd, link); /* until the kernel has forgotten it, or in use */
+    /* Move the inode to the back of the queue. It stays in the queue until the kernel forgets
+     * it. */
+    g_queue_push_tail_link(&fs->crowd, link);
     QfsInode *oldest = link->data;
     leave += is_unused(oldest) && qfs_paths_drop_entry_locked(fs, oldest->key, FALSE) != NULL;
   }

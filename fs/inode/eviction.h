@@ -1,14 +1,15 @@
-/* eviction.h - a bound on the names that the kernel keeps, and so on what is kept here for each.
+/* eviction.h - limits the number of files that the kernel caches, and thereby the daemon's
+ * memory use.
  *
- * The kernel forgets a name only when memory runs short; until then this daemon must know its
- * inode: a listing of a million files with their attributes would take a gigabyte here. So beyond a
- * limit the oldest names that nobody uses are taken from the kernel, two for each new one; it asks
- * again when it needs them.
+ * The kernel forgets a name only under memory pressure, and until then the daemon must keep the
+ * inode. Listing a million files with their attributes would cost the daemon a gigabyte. Above a
+ * limit, this module therefore invalidates the kernel's oldest unused directory entries, up to
+ * two for each new inode. The kernel looks them up again when it needs them.
  *
- * Owns: the order in which the kernel came to know inodes. Directories, files below .quorumfs and
- * those that are open stay.
+ * The module owns the queue of inodes, in the order of their first lookup. It never evicts
+ * directories, open files or files below .quorumfs.
  *
- * Threading: fs->lock.
+ * Threading: the caller holds fs->lock. These functions cannot fail.
  */
 #pragma once
 
@@ -18,9 +19,10 @@ G_BEGIN_DECLS
 
 #define QFS_CACHED_NAMES_DEFAULT 131072
 
-/* The kernel came to know it. */
+/* Adds an inode that the kernel has just looked up, and evicts old entries if the limit is
+ * exceeded. */
 void qfs_crowd_add_locked(QfsFs *fs, QfsInode *inode);
-/* It forgot it. */
+/* Removes an inode that the kernel has forgotten from the eviction queue. */
 void qfs_crowd_remove_locked(QfsFs *fs, QfsInode *inode);
 
 G_END_DECLS

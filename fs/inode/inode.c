@@ -1,4 +1,5 @@
-/* inode.c - see inode.h. Thread-safe by fs->lock, as named. */
+/* inode.c - the inode tables, the cached record of each inode, and the attributes reported to
+ * the kernel. fs->lock protects all of this state. */
 #include "fs/inode/inode.h"
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
@@ -13,19 +14,19 @@
 #include <string.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
-/* Bytes of a value that stay in memory with an inode that is not open. */
+/* Maximum number of inline bytes that stay in memory for a file that is not open. */
 #define TAIL_KEEP_MAX 256
-/* How long an answer of the engine is taken for what it would still answer. */
+/* How long an open may reuse a fetched record without asking the engine again. */
 #define TRUST_US G_USEC_PER_SEC
 
 static gpointer number_key(guint64 number) {
   return (gpointer)(gsize)number;
 }
 
-/* --- numbers --- */
+/* --- Inode numbers --- */
 
-/* What is below .quorumfs has none in the store: it gets some that a file is not likely to have,
- * and that fit into 32 bits. */
+/* Returns an inode number for a file below .quorumfs, which has no number in the store. The
+ * number fits in 32 bits and is unlikely to collide with that of a real file. */
 static guint64 control_number(const char *key) {
   return (G_GUINT64_CONSTANT(1) << 31) | (qfs_key_hash(key) >> 33);
 }
@@ -36,13 +37,14 @@ guint64 qfs_inode_number(const QfsRecord *record) {
                                 : control_number(record->key);
 }
 
-/* A file that was replaced, and is still read, has its number as long as the kernel knows it. */
+/* Returns a node ID for a new inode. This is the file's number, unless that ID still belongs to
+ * the inode of a replaced version which the kernel has not forgotten. */
 static fuse_ino_t free_ino_locked(QfsFs *fs, guint64 number) {
   return number != 0 && !g_hash_table_contains(fs->by_ino, number_key(number)) ? number
                                                                                : fs->next_ino++;
 }
 
-/* --- table --- */
+/* --- Inode tables --- */
 
 static QfsInode *unnamed_new_locked(QfsFs *fs, const char *key, fuse_ino_t ino, guint64 st_ino) {
   QfsInode *inode = g_slice_new0(QfsInode);
@@ -58,7 +60,7 @@ static QfsInode *inode_new_locked(QfsFs *fs, const char *key, fuse_ino_t ino, gu
   QfsInode *inode = unnamed_new_locked(fs, key, ino, st_ino);
   inode->named = TRUE;
   gboolean fresh = g_hash_table_replace(fs->by_key, inode->key, inode);
-  g_assert(fresh); /* I1 */
+  g_assert(fresh); /* At most one inode may have a given key as its name. */
   return inode;
 }
 
@@ -67,7 +69,9 @@ static mode_t kind_type(const QfsRecord *record) {
   case QFS_KIND_DIRECTORY:
     return S_IFDIR;
   case QFS_KIND_SYMLINK:
-  case QFS_KIND_LINK: /* as one replica has it: it may lack the file */
+  /* A hard link in a single replica appears as a symlink, because that replica may not have the
+   * target file. */
+  case QFS_KIND_LINK:
     return S_IFLNK;
   case QFS_KIND_SPECIAL:
     return record->attr.mode & S_IFMT;
@@ -86,7 +90,8 @@ void qfs_inode_table_init(QfsFs *fs) {
   qfs_names_init(fs);
   g_queue_init(&fs->dirty_dirs);
   g_queue_init(&fs->crowd);
-  fs->next_ino = G_GUINT64_CONSTANT(1) << 62; /* above all numbers */
+  /* Generated node IDs are larger than any file number. */
+  fs->next_ino = G_GUINT64_CONSTANT(1) << 62;
   fs->root = inode_new_locked(fs, "", FUSE_ROOT_ID, QFS_ROOT_NUMBER);
   fs->root->mode = S_IFDIR;
   g_hash_table_insert(fs->by_number, number_key(QFS_ROOT_NUMBER), fs->root);
@@ -100,7 +105,8 @@ void qfs_inode_table_init(QfsFs *fs) {
                              .btime_ns = fs->mounted_ns};
 }
 
-/* Another one may have the name, and with it the number, by now. */
+/* Removes the inode from fs->by_number, unless another inode has already taken over its name and
+ * number. */
 static void forget_number_locked(QfsFs *fs, const QfsInode *inode) {
   if (g_hash_table_lookup(fs->by_number, number_key(inode->st_ino)) == inode)
     g_hash_table_remove(fs->by_number, number_key(inode->st_ino));
@@ -124,7 +130,7 @@ void qfs_inode_table_free(QfsFs *fs) {
   gpointer value;
   g_hash_table_iter_init(&iter, fs->by_ino);
   while (g_hash_table_iter_next(&iter, NULL, &value))
-    inode_free(value); /* what the kernel did not forget before the unmount */
+    inode_free(value); /* The kernel did not forget this inode before the unmount. */
   g_hash_table_unref(fs->by_ino);
   g_hash_table_unref(fs->by_number);
   g_hash_table_unref(fs->by_key);
@@ -197,20 +203,23 @@ QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key) {
   return inode != NULL ? inode : g_hash_table_lookup(fs->by_link, key);
 }
 
-/* An answer that is older than what is known says nothing of that. */
+/* Returns TRUE if `record` belongs to a different file than the inode does. A different file
+ * number counts only if the record is newer than the cached one. */
 static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
   const QfsRecord *own = inode->record;
   return inode->mode != kind_type(record) ||
          (own != NULL && own->number != record->number && record->timestamp > own->timestamp);
 }
 
-/* Of a shared store: fs/multihost/relocate.h. Referenced. */
+/* Finds or creates an inode by file number, for a multi-host store (fs/multihost/relocate.h).
+ * Returns a new reference. */
 static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guint64 generation) {
   const guint64 number = qfs_inode_number(record);
   QfsInode *inode = qfs_moves_inode_locked(fs, number);
   QfsInode *there = g_hash_table_lookup(fs->by_key, record->key);
   if (inode == NULL && there != NULL && there->pending && record->kind == QFS_KIND_VALUE)
-    return qfs_inode_ref_locked(there); /* its first write will find that file */
+    /* The first write to the pending file will find this stored file and adopt its number. */
+    return qfs_inode_ref_locked(there);
   if (inode != NULL) {
     qfs_inode_ref_locked(inode);
   } else {
@@ -232,7 +241,8 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
     return numbered;
   }
   QfsInode *inode = g_hash_table_lookup(fs->by_key, record->key);
-  /* deleted and made anew behind the kernel's back */
+  /* The file was deleted and created again without the kernel's involvement, so detach the old
+   * inode. */
   if (inode != NULL && is_another(inode, record)) {
     qfs_inode_unname_locked(fs, inode, NULL);
     inode = NULL;
@@ -280,11 +290,14 @@ void qfs_inode_take_replica_locked(QfsInode *inode, QfsRecord *record) {
 QfsInode *qfs_inode_new_replica_locked(QfsFs *fs, const char *key, QfsRecord *record) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
   if (inode != NULL && !qfs_inode_is_replica_of_locked(inode, record)) {
-    g_hash_table_remove(fs->by_key, inode->key); /* a control inode keeps its key */
+    /* A control inode keeps its key after losing its name. */
+    g_hash_table_remove(fs->by_key, inode->key);
     inode->named = FALSE;
     inode = NULL;
   }
-  if (inode == NULL) { /* numbered by its place: the number of its birth is the key's own */
+  /* Derive the inode number from the path, because the record's own number belongs to the real
+   * file. */
+  if (inode == NULL) {
     inode = inode_new_locked(fs, key, fs->next_ino++, control_number(key));
     inode->control = inode->replica = TRUE;
     inode->mode = kind_type(record);
@@ -310,18 +323,21 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
   return inode;
 }
 
-/* --- what is known --- */
+/* --- The cached record --- */
 
 void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->key != NULL && fs->is_shared)
     qfs_coherence_mark_locked(fs, inode->key);
-  else if (inode->key != NULL) /* nobody can change it any more */
+  /* A detached inode has no key and cannot change, so its record stays valid. */
+  else if (inode->key != NULL)
     inode->known = QFS_KNOWN_NOTHING;
   fs->generation++;
 }
 
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode) {
-  if (fs->is_shared) /* it is current (fs/multihost/validity.h K1); without pages its bytes are needed */
+  /* On a multi-host store the record has already been validated for this call. It must still be
+   * fetched if no page is cached, because its bytes will be needed. */
+  if (fs->is_shared)
     return inode->fills != inode->clean_fills;
   return inode->known != QFS_KNOWN_NOTHING && inode->record != NULL && inode->validity != 0 &&
          g_get_monotonic_time() < inode->trusted_until_us &&
@@ -333,8 +349,8 @@ void qfs_inode_trust_locked(QfsInode *inode, guint64 validity) {
   inode->trusted_until_us = g_get_monotonic_time() + TRUST_US;
 }
 
-/* Values that nobody has open are remembered without their bytes: who reads past the page cache
- * asks the engine. */
+/* Returns a copy of `record` without its inline bytes, or NULL if they are small enough to keep.
+ * A later read that needs the bytes fetches them from the engine. */
 static QfsRecord *without_tail(QfsRecord *record) {
   if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) <= TAIL_KEEP_MAX)
     return NULL;
@@ -355,7 +371,8 @@ void qfs_inode_trim_locked(QfsInode *inode) {
   inode->known = MIN(inode->known, QFS_KNOWN_ATTRS);
 }
 
-/* Versions by timestamp; bytes decide between equal ones only when both are complete. */
+/* Compares `record` with the inode's cached record by timestamp, and returns a positive value if
+ * `record` is newer. The contents break a tie only if both records are complete. */
 static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown known) {
   const QfsRecord *own = inode->record;
   if (own == NULL || record->timestamp != own->timestamp)
@@ -364,8 +381,9 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
                                                                  : 0;
 }
 
-/* As take_locked. The versions of one file never go back, whichever keys it has (fs/multihost/relocate.h). Of two
- * with the same timestamp the one that was asked for later is the newer. */
+/* The multi-host variant of take_locked; returns TRUE if the file's data has changed. A file's
+ * timestamp never decreases, even when its key changes (fs/multihost/relocate.h). If two records
+ * have the same timestamp, the one that was requested later is newer. */
 static gboolean take_shared_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                                    guint64 generation) {
   if (qfs_inode_number(record) != inode->st_ino)
@@ -387,14 +405,15 @@ static gboolean take_shared_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record
   return has_other_bytes;
 }
 
-/* TRUE: `record` is another version than the one known so far. */
+/* Caches `record` in the inode unless it is outdated. Returns TRUE if the cached version has
+ * changed. */
 static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation) {
   if (fs->is_shared)
     return take_shared_locked(fs, inode, record, known, generation);
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
-    return FALSE;       /* an answer from before a rename */
-  if (inode->pending) { /* somebody published the name first */
+    return FALSE;       /* This result predates a rename of the file. */
+  if (inode->pending) { /* A record now exists under the pending file's name. */
     qfs_inode_settle_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
   }
@@ -402,10 +421,14 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   gboolean doubtful = inode->known == QFS_KNOWN_NOTHING;
   int order = compare(inode, record, known);
   if (order < 0 && !(certain && doubtful && inode->mutations == 0))
-    return FALSE; /* else: deleted, forgotten, and made anew with a lower explicit timestamp */
+    /* Ignore an older record. The exception is a reliable result for a doubtful inode: the file
+     * may have been deleted, garbage-collected, and created again with a lower explicit
+     * timestamp. */
+    return FALSE;
   if (order == 0 && (!certain || known <= inode->known))
     return FALSE;
-  if (inode->record == NULL) /* a created file goes on as the one that had its name first */
+  /* A newly created file adopts the number of the file that was stored under its name first. */
+  if (inode->record == NULL)
     inode->st_ino = qfs_inode_number(record);
   qfs_record_ref(record);
   qfs_record_unref(inode->record);
@@ -417,10 +440,10 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation) {
   if (inode->key == NULL)
-    return; /* unlinked.h O1 */
-  /* Found out before the request that changed it has ended? If that goes through the page cache
-   * nothing is outdated. And if pages were dropped beside a WRITE, they would be filled with what
-   * was there before it, and stay so. */
+    return; /* A detached inode keeps the last version that it had under its name. */
+  /* The new version may come from one of this mount's own requests that has not completed yet.
+   * If that request went through the page cache, no page is stale. Pages dropped during such a
+   * WRITE could even be refilled with the old data and stay that way. */
   gboolean own = inode->mutations > inode->direct_writes;
   if (take_locked(fs, inode, record, known, generation) && !own)
     qfs_pages_outdated_locked(fs, inode, NULL, NULL);
@@ -451,7 +474,7 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
   switch (request->status) {
   case QFS_OK:
     if (qfs_record_exists(request->record))
-      /* its pages: who sent the request knows */
+      /* The sender of the request is responsible for dropping stale pages. */
       take_locked(fs, inode, request->record, QFS_KNOWN_ALL, generation);
     break;
   case QFS_UNKNOWN:
@@ -463,7 +486,7 @@ void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *requ
     qfs_inode_invalidate_locked(fs, inode);
     break;
   default:
-    break; /* certainly not applied */
+    break; /* Any other status means that the change was not applied. */
   }
   inode->mutations--;
   qfs_inode_trim_locked(inode);
@@ -477,7 +500,7 @@ void qfs_inode_child_changed_locked(QfsFs *fs, const char *key) {
     parent->changes++;
 }
 
-/* --- names --- */
+/* --- Names --- */
 
 void qfs_inode_unname_locked(QfsFs *fs, QfsInode *inode, char *key) {
   if (inode->named) {
@@ -520,7 +543,7 @@ GSList *qfs_inode_wake_locked(QfsInode *inode) {
   while ((link = g_queue_pop_tail_link(&inode->parked)) != NULL) {
     QfsCall *call = link->data;
     call->parked_on = NULL;
-    calls = g_slist_prepend(calls, call); /* in the order of arrival */
+    calls = g_slist_prepend(calls, call); /* The list ends up in order of arrival. */
   }
   return calls;
 }
@@ -554,7 +577,7 @@ int qfs_inode_child_key_locked(const QfsInode *dir, const char *name, char **out
   if (strlen(name) > QFS_NAME_MAX)
     return ENAMETOOLONG;
   if (dir->key == NULL || !dir->named)
-    return ENOENT; /* a removed directory that is still somebody's working directory */
+    return ENOENT; /* The directory was removed but is still some process's working directory. */
   if (dir->replica || (dir->control && g_str_has_suffix(dir->key, "/keys")))
     return EROFS;
   if (dir->control || (dir->key[0] == '\0' && strcmp(name, QFS_CONTROL_NAME) == 0))
@@ -565,7 +588,7 @@ int qfs_inode_child_key_locked(const QfsInode *dir, const char *name, char **out
   return 0;
 }
 
-/* --- attributes --- */
+/* --- Attributes --- */
 
 void qfs_inode_child_attr_locked(QfsFs *fs, const QfsInode *dir, mode_t mode, uid_t uid, gid_t gid,
                                  QfsAttr *out_attr) {
@@ -642,7 +665,7 @@ gboolean qfs_inode_is_truncated_locked(const QfsInode *inode) {
 void qfs_inode_set_version(const QfsAttr *attr, struct stat *st) {
   const guint64 stored = S_ISREG(st->st_mode) ? qfs_attr_stored(attr) : attr->size;
   st->st_size = (off_t)attr->size;
-  /* never 0 where a byte is: tar would take it for a hole */
+  /* Round up, because tar treats a file with zero blocks as one large hole. */
   st->st_blocks = (blkcnt_t)((stored + 511) / 512);
   st->st_mtim = to_timespec(attr->mtime_ns);
   st->st_ctim = to_timespec(attr->ctime_ns);
@@ -689,7 +712,8 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
     return FALSE;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
-    /* open(2) goes on to truncate after the answer to OPEN, maybe after somebody else's write. */
+    /* The kernel resets the size after the reply to an OPEN with O_TRUNC, possibly after another
+     * process has written, so attributes cached now could be wrong. */
     if (handle->owes || handle->truncates || handle->is_opening || handle->pinned)
       return FALSE;
   }
@@ -702,8 +726,8 @@ double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
   return keep ? QFS_CACHE_SECONDS : 0;
 }
 
-/* The times of a directory change without its record, and one of several names may be new to the
- * kernel. */
+/* The result is always FALSE for a directory, whose times change without a new record, and for a
+ * hard link, whose name may be new to the kernel. */
 gboolean qfs_inode_was_told_locked(const QfsInode *inode, const char *key) {
   return inode->nlookup > 0 && inode->told != 0 && inode->known != QFS_KNOWN_NOTHING &&
          inode->record != NULL && inode->told == inode->record->timestamp &&

@@ -1,26 +1,34 @@
-/* inode.h - what the kernel knows by number, and the newest acknowledged record of each.
+/* inode.h - the inodes that the kernel refers to, and the newest acknowledged record of each.
  *
- * Owns: numbering, lookup counts, the table from keys to inodes, the cached record and what it may
- * be used for, the state that orders operations on one inode. Leaves to others: handles
- * (fs/file/handle.h), replies.
+ * This module owns the node IDs, the lookup counts, the table from keys to inodes, each inode's
+ * cached record, and the state that orders operations on an inode. Open files are in
+ * fs/file/handle.h, and replies are sent by fs/ops.
  *
  * Invariants
- *   I1. At most one inode has a given key as its name; one that lost its last name (unlink, rename
- *       over it) is not in by_key. It stays usable through its handles, under "/orphan/N". If it
- *       was not open then, or lost it behind the kernel's back, its key is NULL: reads go on from
- *       the last record (unlinked.h), writes fail with ESTALE. Files with several names: links.h.
- *   I2. `record` is an acknowledged version, never one in flight: size and times change after W
- *       acknowledgements. It only moves to newer versions while `known` says so.
- *   I3. The nodeid is the file's number in the store, as st_ino is: so the kernel finds a file
- *       again that it has forgotten (name_to_handle_at(2)). Only a second inode of that number has
- *       another one. What is in a directory has its number as part of the key.
- *   I4. While `blocked` > 0 an operation that changes the inode's name, or publishes at release,
- *       is under way: whoever names or changes the inode is parked and runs again afterwards.
- *       READ never waits for it.
- *   I5. A created file that was not published yet (`pending`) has no record, has a handle that
- *       owes it, and holds its directory in `parent`.
+ *   I1. At most one inode has a given key as its name. An inode that has lost its last name,
+ *       through unlink or a rename over it, is not in fs->by_key. If it was open, it stays
+ *       usable through its handles under the key "/orphan/N". If it was not open, or lost its
+ *       name without the kernel's involvement, it is "detached" and its key is NULL. Reads of a
+ *       detached inode use its last record (unlinked.h), and writes fail with ESTALE. For hard
+ *       links, see links.h.
+ *   I2. `record` is always an acknowledged version, so the size and the times change only after
+ *       a write quorum has stored the change. Unless `known` marks the record as doubtful, only
+ *       a newer version replaces it.
+ *   I3. The FUSE node ID, like st_ino, is the file's number in the store. The kernel can
+ *       therefore find a file again after forgetting it (name_to_handle_at(2)). Only a second
+ *       inode for the same number gets a different node ID. The key of a file contains the
+ *       number of its directory.
+ *   I4. While `blocked` is positive, an exclusive operation is in progress, such as a change of
+ *       the inode's name or the storing of a deferred truncation. Calls that look up or change
+ *       the inode are parked until it finishes. READ never waits for it.
+ *   I5. A file that was created but is not stored yet is `pending`. It has no record, it has a
+ *       handle that is responsible for storing it, and it holds a reference to its directory in
+ *       `parent`.
  *
- * Threading: every function ends in _locked (fs->lock held) or takes the lock itself.
+ * Threading: a function whose name ends in _locked requires fs->lock. The other functions that
+ * need the lock take it themselves, unless their comment says otherwise.
+ *
+ * Errors: functions that can fail return NULL, FALSE or an errno value, as documented below.
  */
 #pragma once
 
@@ -29,206 +37,258 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_KNOWN_NOTHING, /* the record may be outdated: ask the engine */
-  QFS_KNOWN_ATTRS,   /* from a listing: the tail is missing */
+  QFS_KNOWN_NOTHING, /* The cached record may be outdated, so the engine must be asked. */
+  /* The attributes are current, but the record lacks its inline bytes, as after a listing. */
+  QFS_KNOWN_ATTRS,
   QFS_KNOWN_ALL,
 } QfsKnown;
 
-/* Of the answer to a GET with QFS_GET_ATTRS. */
+/* Returns how complete the record is that a GET with QFS_GET_ATTRS has returned. */
 static inline QfsKnown qfs_known_of(const QfsRequest *get) {
   return get->more ? QFS_KNOWN_ATTRS : QFS_KNOWN_ALL;
 }
 
-/* What an inode has besides on a shared store. Times are monotonic. */
+/* Additional inode state for a multi-host store. All times are monotonic. */
 typedef struct {
-  /* fs/multihost/validity.h */
-  guint64 asked;                        /* fs->generation when `record` was last asked for */
-  gint64 attr_until_us, entry_until_us; /* the kernel may have its attributes, its name */
-  gint64 restless_until_us;             /* a directory: the kernel is to keep none of its names */
+  /* State that decides whether cached data is still valid (fs/multihost/validity.h). */
+  guint64 asked; /* Value of fs->generation when `record` was last requested. */
+  /* Times until which the kernel may have cached the attributes and the directory entry. */
+  gint64 attr_until_us, entry_until_us;
+  /* For a directory: until this time, the kernel may not cache its entries. */
+  gint64 restless_until_us;
   gboolean was_locked;
-  gboolean is_unseen; /* of a former inode: no answer has shown `record`, or anything newer, yet */
-  /* fs/multihost/relocate.h */
-  guint64 seen;    /* timestamp of the newest version that was seen at `key` */
-  QfsRecord *last; /* V3; NULL: it is not removed, or it is kept */
+  /* For a detached inode: TRUE until the engine has returned `record` or a newer version to some
+   * request. Until then the record must not be shown. */
+  gboolean is_unseen;
+  /* State that tracks renames and removals by other hosts (fs/multihost/relocate.h). */
+  guint64 seen; /* Timestamp of the newest version that was seen at the inode's key. */
+  /* The pinned last version of a removed file. NULL if the file was not removed, or is now
+   * stored under an orphan key. */
+  QfsRecord *last;
   gboolean is_kept_elsewhere;
-  /* fs/multihost/invalidate.h: timestamps of the last versions that other hosts made whole, and in place */
+  /* Timestamps of the last versions that another host wrote by replacing the whole value, and by
+   * writing in place (fs/multihost/invalidate.h). */
   guint64 replaced, patched;
-  gid_t creator_gid; /* constant: of who made it while it is pending */
+  gid_t creator_gid; /* Group of the process that created a pending file; constant. */
 } QfsSharedInode;
 
 struct QfsInode {
-  fuse_ino_t ino;   /* constant */
-  guint64 st_ino;   /* constant once it has a record */
-  gboolean control; /* constant: below .quorumfs */
-  /* constant: a control inode below nodes/I/keys; its record is what was found there last */
+  fuse_ino_t ino;   /* The FUSE node ID; constant. */
+  guint64 st_ino;   /* The file's number; constant once the inode has a record. */
+  gboolean control; /* TRUE for .quorumfs and the files below it; constant. */
+  /* TRUE for a control inode below .quorumfs/nodes/I/keys; constant. Its record is the one last
+   * read from that node's replica. */
   gboolean replica;
 
-  /* All below: fs->lock. */
-  guint refs; /* handles, calls, table entries of others; one for nlookup > 0 */
+  /* All remaining fields are protected by fs->lock. */
+  /* Number of references from handles, calls, queues and other inodes, plus one while nlookup is
+   * positive. */
+  guint refs;
   guint64 nlookup;
-  char *key;               /* NULL: I1 */
-  GHashTable *links;       /* links.h: set of names that lead to it, besides its key; NULL: none */
-  const char *latest_link; /* the one of `links` that was looked up last; NULL: it is gone */
-  gboolean named;          /* in by_key */
+  char *key;         /* The file's key, or NULL if the inode is detached. */
+  GHashTable *links; /* Set of the known names of a hard-linked file (links.h), or NULL. */
+  /* The member of `links` that was looked up last, or NULL if that name is gone. */
+  const char *latest_link;
+  gboolean named; /* TRUE while the inode is in fs->by_key. */
   QfsRecord *record;
   QfsKnown known;
-  QfsRecord *kept; /* unlinked.h: an engine pin is held on its object; NULL: none */
-  mode_t mode;     /* file type bits; fixed */
-  /* timestamp of the record whose attributes the kernel got last; 0: it does not keep them */
+  /* A version whose object is pinned in the engine so that it stays readable after the inode is
+   * detached (unlinked.h), or NULL. */
+  QfsRecord *kept;
+  mode_t mode; /* The file type bits, which never change. */
+  /* Timestamp of the record whose attributes were last sent to the kernel, or 0 if the kernel
+   * does not cache them. */
   guint64 told;
-  /* qfs_engine_validity when the engine was last asked for it by an open; 0: never */
+  /* Value of qfs_engine_validity when an open last fetched the record, or 0 if none has. */
   guint64 validity;
-  /* opens take `record` on trust until then, while `validity` is the same */
+  /* Until this time, an open may use `record` without asking the engine, provided that
+   * `validity` is unchanged. */
   gint64 trusted_until_us;
 
-  gboolean pending;   /* I5 */
-  QfsAttr attr;       /* of a pending file, and of a root without record */
-  GBytes *xattrs;     /* I5; NULL: none */
-  QfsInode *parent;   /* I5 */
-  GList pending_link; /* in fs->pending */
+  gboolean pending;   /* TRUE if the file was created but is not stored yet. */
+  QfsAttr attr;       /* Attributes of a pending file, or of a root directory that has no record. */
+  GBytes *xattrs;     /* Extended attributes of a pending file, or NULL. */
+  QfsInode *parent;   /* Referenced parent directory of a pending file. */
+  GList pending_link; /* Link in fs->pending. */
 
-  GList crowd_link; /* in fs->crowd (eviction.h); data is NULL: not */
+  /* Link in fs->crowd (eviction.h). Its `data` is NULL while the inode is not in that queue. */
+  GList crowd_link;
 
-  gint64 atime_ns;       /* later than the record's, and not yet stored (atime.h); 0: none */
-  gboolean atime_queued; /* in fs->read_inodes */
-  /* that time, or those of a directory, are being stored: times that are set explicitly wait */
+  /* An atime that is newer than the record's and is not stored yet (atime.h), or 0. */
+  gint64 atime_ns;
+  gboolean atime_queued; /* TRUE while the inode is in fs->read_inodes. */
+  /* TRUE while the atime, or a directory's mtime and ctime, are being stored. A request that
+   * sets times explicitly must wait until then. */
   gboolean times_storing;
 
-  guint blocked;       /* I4 */
-  guint mutations;     /* requests that change this inode and are under way */
-  guint direct_writes; /* ... of them: WRITEs past the page cache */
-  GQueue parked;       /* of QfsCall: run again when something here changed */
-  GQueue handles;      /* of QfsHandle, open files only */
-  /* until then readers are direct (fs/file/handle.h); a directory: unlinked.h O3 */
+  guint blocked; /* Number of exclusive operations in progress, for which other calls must wait. */
+  guint mutations;     /* Number of outstanding engine requests that change this inode. */
+  guint direct_writes; /* Number of outstanding WRITEs that bypass the page cache. */
+  GQueue parked;       /* The calls that run again when this inode's state changes. */
+  GQueue handles; /* The QfsHandle of each open of this file. Directory handles are not included. */
+  /* For a file: until this time, new readers bypass the page cache. For a directory: until this
+   * time, files removed from it are preserved as if they were open (unlinked.h). */
   gint64 contended_until_us;
-  GQueue openers; /* of QfsCall: opens that wait for handles or for each other, by arrival
-                             (fs/file/handle.h) */
+  /* The open calls that are waiting for conflicting handles or for each other, in order of
+   * arrival (fs/file/readers_and_truncation.h). */
+  GQueue openers;
 
-  guint64
-      fills; /* READs and WRITEs that may have put pages into the cache; fs/file/page_cache.h P1 */
-  guint64 clean_fills; /* how many of them are known to be dropped */
-  /* P2, link_count.h: what is under way until which its size and its names are not told */
+  guint64 fills; /* Number of READs and WRITEs that may have put pages into the page cache. */
+  /* The part of `fills` whose pages are known to have been dropped from the page cache. */
+  guint64 clean_fills;
+  /* Number of kernel cache updates in progress that must finish before the inode's size and link
+   * count may be reported (fs/file/page_cache.h, link_count.h). */
   guint dropping;
-  /* ... the thread that took its name away last, while that is a reason; it need not wait */
+  /* The thread whose removal of a name is counted in `dropping`, or 0. That thread need not wait
+   * for its own removal. */
   pid_t unnamed_by;
-  const QfsCall *cached_write; /* P4 */
-  GSList *cuts;                /* P3 */
+  const QfsCall *cached_write; /* The WRITE through the page cache that is in progress, or NULL. */
+  GSList *cuts; /* Truncations that the kernel may not yet have applied to its cached size. */
 
-  /* Directories. */
-  guint64 changes; /* raised by each change of a child: a listing page fetched before is outdated */
+  /* The following fields apply to directories. */
+  /* Incremented whenever a child changes, which makes listing pages fetched earlier outdated. */
+  guint64 changes;
   guint pending_children;
-  gint64 times_ns;      /* mtime and ctime that are newer than the record's; 0: none */
-  gboolean times_dirty; /* in fs->dirty_dirs */
+  gint64 times_ns;      /* An mtime and ctime that is newer than the record's, or 0. */
+  gboolean times_dirty; /* TRUE while the inode is in fs->dirty_dirs. */
 
   QfsSharedInode shared;
 };
 
+/* Creates the inode tables and the root inode. */
 void qfs_inode_table_init(QfsFs *fs);
+/* Frees the inode tables and all remaining inodes. */
 void qfs_inode_table_free(QfsFs *fs);
 
-/* NULL when the kernel names an inode that it was never told of. The result is referenced. */
+/* Returns a new reference to the inode with node ID `ino`, or NULL if there is no such inode. */
 QfsInode *qfs_inode_get(QfsFs *fs, fuse_ino_t ino);
 QfsInode *qfs_inode_get_locked(QfsFs *fs, fuse_ino_t ino);
 QfsInode *qfs_inode_ref_locked(QfsInode *inode);
-void qfs_inode_unref_locked(QfsFs *fs, QfsInode *inode); /* accepts NULL */
-void qfs_inode_unref(QfsFs *fs, QfsInode *inode);        /* accepts NULL */
+void qfs_inode_unref_locked(QfsFs *fs, QfsInode *inode); /* `inode` may be NULL. */
+void qfs_inode_unref(QfsFs *fs, QfsInode *inode);        /* `inode` may be NULL. */
+/* Subtracts `nlookup` from the inode's lookup count. When the count reaches zero, releases the
+ * kernel's reference and any data that was preserved for the inode. */
 void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup);
 
-/* The inode that has this name, as its key or as a link, or NULL; not referenced. */
+/* Returns the inode that has this name, as its key or as a hard link, or NULL. No reference is
+ * added. */
 QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key);
-/* The inode of an existing record: found or made, and told what the record says (I2). `generation`
- * is fs->generation as it was when the record was asked for. keep: it is about to be opened, its
- * bytes are needed. Referenced. */
+/* Finds or creates the inode for an existing record, updates its cached record, and returns a
+ * new reference. `generation` is the value of fs->generation when the record was requested. Pass
+ * keep = TRUE if the file is about to be opened, so that its inline bytes stay in memory. */
 QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown known,
                                      guint64 generation, gboolean keep);
+/* Finds or creates the inode of a file below .quorumfs, and returns a new reference. */
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode);
-/* What a replica alone has, under a key below .quorumfs. Found, if it is the same sort of thing, or
- * made. */
+/* Returns a new reference to the inode that shows one replica's `record` under `key`, a key
+ * below .quorumfs. An existing inode is reused if it is compatible with the record. */
 QfsInode *qfs_inode_new_replica_locked(QfsFs *fs, const char *key, QfsRecord *record);
-/* May the inode go on as this record? Type, and the target of a symlink, which the kernel caches,
- * never change. */
+/* Returns TRUE if the replica inode can be reused for `record`. The kernel caches the file type
+ * and the target of a symlink, so neither may change. */
 gboolean qfs_inode_is_replica_of_locked(const QfsInode *inode, const QfsRecord *record);
+/* Makes `record` the cached record of a replica inode. */
 void qfs_inode_take_replica_locked(QfsInode *inode, QfsRecord *record);
+/* Creates the inode for a new regular file that is not stored yet, and returns a reference. */
 QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *key, guint64 number,
                                        const QfsAttr *attr);
 
+/* Updates the inode's cached record from an engine result, unless that result is outdated, and
+ * drops any kernel pages that have become stale. `generation` is the value of fs->generation
+ * when the record was requested. */
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation);
-/* Would the engine answer a GET with inode->record (as far as it is known)? Its changes have been
- * told (I2), and no node that might be needed for it came or went since it was asked. A second
- * later it is asked again, so that files that were damaged or deleted underneath are noticed,
- * however often a value is read from the page cache. */
+/* Returns TRUE if an open may assume that a GET would return inode->record. This requires that
+ * no change of the record is unaccounted for, and that no node which might be needed for it has
+ * joined or left since it was fetched. The trust expires after a second, so that corruption or
+ * deletion in the replicas is noticed even if the value is always read from the page cache. */
 gboolean qfs_inode_is_trusted_locked(QfsFs *fs, const QfsInode *inode);
-/* An open asked the engine under `validity`, and learned what it answered. */
+/* Marks the cached record as trusted for one second after an open has fetched it. `validity` is
+ * the value of qfs_engine_validity before the fetch. */
 void qfs_inode_trust_locked(QfsInode *inode, guint64 validity);
-/* Drops the bytes of a value that is not open, so that memory follows open files and not known
- * names. */
+/* Drops the inline bytes of a file that is not open, so that memory use depends on the number of
+ * open files rather than on the number of cached names. */
 void qfs_inode_trim_locked(QfsInode *inode);
-/* A SETATTR of this file, and of no other one that has its key by then: QFS_STALE. */
+/* Returns a new SETATTR request for this file. The request fails with QFS_STALE if the key
+ * belongs to another file by the time it runs. */
 QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
                                      gpointer user_data);
-/* `request` replaces the list of extended attributes by one that was made from the inode's. If
- * another host changes the list first, the request ends so that qfs_inode_xattrs_outran is TRUE.
- * The inode then has the new list. */
+/* Makes `request`, which replaces the inode's list of extended attributes, conditional on that
+ * list being unchanged. Does nothing unless the store is a multi-host store. */
 void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request);
+/* Returns TRUE if a guarded request failed because another host changed the extended attributes
+ * first. The inode then has the new list, and the caller can retry. */
 gboolean qfs_inode_xattrs_outran(const QfsRequest *request);
-/* A request that changed `inode` ended. Counts it down, learns its record, and marks what it left
- * unknown. Directory listings of the parent become outdated. */
+/* Processes the completion of a request that changed `inode`. Decrements inode->mutations, and
+ * caches the resulting record or marks the cached record as doubtful if the outcome is
+ * uncertain. Cached listings of the parent directory become outdated. */
 void qfs_inode_mutated_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request,
                               guint64 generation);
-/* Nothing is known for certain any more. */
+/* Marks the inode's cached record as possibly outdated. */
 void qfs_inode_invalidate_locked(QfsFs *fs, QfsInode *inode);
 
-/* The name is gone; key becomes `key` (taken over, may be NULL). */
+/* Removes all names of the inode and sets its key to `key`, which may be NULL. Takes ownership
+ * of `key`. */
 void qfs_inode_unname_locked(QfsFs *fs, QfsInode *inode, char *key);
+/* Gives the inode the name `key`. Any other inode with that key is detached. */
 void qfs_inode_rename_locked(QfsFs *fs, QfsInode *inode, const char *key);
-/* The file was published or given up (I5). */
+/* Ends the pending state of a new file after it has been stored or abandoned. */
 void qfs_inode_settle_pending_locked(QfsFs *fs, QfsInode *inode);
 
-/* Makes the parked calls runnable; run them with qfs_calls_run after unlocking. */
+/* Removes all parked calls from the inode and returns them. Pass the list to qfs_calls_run after
+ * releasing fs->lock. */
 GSList *qfs_inode_wake_locked(QfsInode *inode);
 
-/* A name in this directory changed at `now_ns`. */
+/* Records that an entry of `dir` changed at `now_ns`, which updates the directory's mtime and
+ * ctime. */
 void qfs_inode_touch_dir_locked(QfsFs *fs, QfsInode *dir, gint64 now_ns);
-/* Its times are to be stored within a second. */
+/* Schedules the times of `dir` to be stored within a second. */
 void qfs_inode_times_dirty_locked(QfsFs *fs, QfsInode *dir);
-/* A child of the directory of `key` changed. */
+/* Marks cached listings of the directory that contains `key` as outdated. */
 void qfs_inode_child_changed_locked(QfsFs *fs, const char *key);
 
-/* Attributes of something that a user makes in `dir`: its group and set-gid bit go on as in other
- * systems. */
+/* Computes the attributes of a new file in `dir`. If `dir` has the set-group-ID bit, the file
+ * inherits its group and a subdirectory also inherits the bit, as on other filesystems. */
 void qfs_inode_child_attr_locked(QfsFs *fs, const QfsInode *dir, mode_t mode, uid_t uid, gid_t gid,
                                  QfsAttr *out_attr);
 
-/* Its access lists, or NULL, and its mode by them or by the umask (acl.h). */
+/* Returns the ACLs that a new file inherits from `dir`, or NULL if there are none. Restricts
+ * *mode according to those ACLs, or else to the umask (acl.h). */
 GBytes *qfs_inode_child_xattrs_locked(const QfsInode *dir, mode_t umask, mode_t *mode);
 
 gboolean qfs_inode_is_dir(const QfsInode *inode);
-/* Does somebody write past the page cache? */
+/* Returns TRUE if the file is open for writing through a handle that bypasses the page cache. */
 gboolean qfs_inode_has_direct_writer_locked(const QfsInode *inode);
-gboolean qfs_inode_has_writer_locked(const QfsInode *inode); /* direct or not */
-/* By an open with O_TRUNC that is not published yet: then the kernel is told the size 0
- * (fs/file/page_cache.h). */
+/* Returns TRUE if the file is open for writing through any handle. */
+gboolean qfs_inode_has_writer_locked(const QfsInode *inode);
+/* Returns TRUE if an open with O_TRUNC has emptied the file and the truncation is not stored
+ * yet. The size is then reported to the kernel as 0 (fs/file/page_cache.h). */
 gboolean qfs_inode_is_truncated_locked(const QfsInode *inode);
-/* When it was emptied by who owes that; 0: nobody does. */
+/* Returns the wall-clock time of the newest deferred truncation of the file, or 0 if there is
+ * none. */
 gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode);
-/* Size, blocks and times of this version; st_mode is there. */
+/* Copies a version's size, block count, mtime and ctime into `st`. st->st_mode must already be
+ * set. */
 void qfs_inode_set_version(const QfsAttr *attr, struct stat *st);
-/* FALSE: nothing is known. */
+/* Fills *out_stat from the inode's state in memory. Returns FALSE if no attributes are known. */
 gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *out_stat);
-/* As far as this host's calls go. Lock held. */
+/* Returns TRUE if no activity on this host forbids the kernel to cache the inode's attributes.
+ * The caller holds fs->lock. */
 gboolean qfs_inode_may_keep_attr(const QfsInode *inode);
-/* How long the kernel may keep the attributes that it is about to get. A shared store: 0. */
+/* Returns the number of seconds for which the kernel may cache the attributes that it is about
+ * to receive. Always returns 0 for a multi-host store. */
 double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode);
-/* Does the kernel have what an entry for `key` would tell it, as far as is known here? */
+/* Returns TRUE if the kernel is believed to have the current directory entry and attributes for
+ * `key` already. */
 gboolean qfs_inode_was_told_locked(const QfsInode *inode, const char *key);
-/* Fills the whole entry and counts one lookup. FALSE: nothing is known of it. */
+/* Fills *out_entry and increments the inode's lookup count. Returns FALSE if no attributes are
+ * known. */
 gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_param *out_entry);
-/* st_ino of what this is the record of. */
+/* Returns the inode number (st_ino) of the file that `record` describes. */
 guint64 qfs_inode_number(const QfsRecord *record);
 
-/* Key of `name` in `dir`. 0, or ENOENT, ENAMETOOLONG, EPERM (reserved), EROFS (a replica's),
- * EINVAL. */
+/* Stores the newly allocated key of `name` in `dir` in *out_key and returns 0. Otherwise returns
+ * ENOENT (the directory was removed), ENAMETOOLONG, EPERM (a reserved name), EROFS (a directory
+ * that shows a replica) or EINVAL. */
 int qfs_inode_child_key_locked(const QfsInode *dir, const char *name, char **out_key);
 
 G_END_DECLS

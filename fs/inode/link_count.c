@@ -1,16 +1,19 @@
-/* link_count.c - see link_count.h. */
+/* link_count.c - holds back a file's attributes until the thread that removed one of its hard
+ * links has run. */
 #include "fs/inode/link_count.h"
 
 #include "fs/inode/links.h"
 
-#define FIRST_LOOK_US 50 /* then after twice the time */
+/* Delay before the first check of the removing thread. The total wait doubles with each further
+ * check. */
+#define FIRST_LOOK_US 50
 
 struct QfsNameCount {
   QfsFs *fs;
   QfsInode *inode;
   pid_t thread;
-  gint64 began_us; /* when the call was answered */
-  guint64 ran_ns;  /* qfs_thread_went_on */
+  gint64 began_us; /* Time at which the reply to the removal was sent. */
+  guint64 ran_ns;  /* CPU time sample for qfs_thread_went_on. */
 };
 
 QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode) {
@@ -23,7 +26,8 @@ QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode) 
   return count;
 }
 
-/* From the timer: the thread may have run. */
+/* Timer callback that wakes the waiting calls if the removing thread has run, and otherwise
+ * schedules another check. */
 static void look(gpointer data) {
   QfsNameCount *count = data;
   QfsFs *fs = count->fs;

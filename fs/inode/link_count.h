@@ -1,12 +1,13 @@
-/* link_count.h - the kernel counts a file's names, too.
+/* link_count.h - keeps the kernel's cached link count correct when a hard link is removed.
  *
- * After unlink(2), or a rename over a name, the kernel takes one off its own count, once the thread
- * that asked has its answer and runs. If it was told the new count before that, by the answer to
- * somebody else's stat(2) or open(2), it arrives at 0 for a file that still has a name, and then
- * refuses link(2) with ENOENT. So attributes are not told in between: such calls wait, for 50 ms at
- * most.
+ * After unlink(2), or a rename over a name, the kernel decrements its own copy of the link count
+ * as soon as the calling thread runs again. If a concurrent stat(2) or open(2) has already
+ * delivered the new count, the kernel can reach 0 for a file that still has a name, and link(2)
+ * then fails with ENOENT. Calls that report attributes therefore wait until the removing thread
+ * has run, or until QFS_GOES_ON_MAX_US has passed.
  *
- * Threading: fs->lock for begin; `end` takes it.
+ * Threading: qfs_name_count_begin_locked requires fs->lock. The wait ends on the timer's thread.
+ * Neither function can fail.
  */
 #pragma once
 
@@ -16,9 +17,12 @@ G_BEGIN_DECLS
 
 typedef struct QfsNameCount QfsNameCount;
 
-/* One name of `inode` (may be NULL) is gone. NULL: it was the last one, or there is nothing to
- * count. Lock held. */
+/* Starts holding back the attributes of `inode` after `call` has removed one of its names.
+ * Returns NULL if that is unnecessary because `inode` is NULL, is a directory, or has no name
+ * left. */
 QfsNameCount *qfs_name_count_begin_locked(const QfsCall *call, QfsInode *inode);
-void qfs_name_count_end(QfsNameCount *count); /* the call was answered; accepts NULL */
+/* Call this after replying to the removal. It releases the attributes once the removing thread
+ * has run, and then frees `count`, which may be NULL. */
+void qfs_name_count_end(QfsNameCount *count);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* links.c - see links.h. */
+/* links.c - maintains the mapping between hard link names and inodes. */
 #include "fs/inode/links.h"
 #include "fs/multihost/validity.h"
 
@@ -25,7 +25,7 @@ void qfs_names_drop_link_locked(QfsFs *fs, const char *name) {
   if (inode->latest_link != NULL && strcmp(inode->latest_link, name) == 0)
     inode->latest_link = NULL;
   g_hash_table_remove(fs->by_link, name);
-  g_hash_table_remove(inode->links, name); /* frees the name in both */
+  g_hash_table_remove(inode->links, name); /* This frees the string that both tables shared. */
 }
 
 void qfs_inode_add_link_locked(QfsFs *fs, QfsInode *inode, const char *name) {
@@ -36,7 +36,7 @@ void qfs_inode_add_link_locked(QfsFs *fs, QfsInode *inode, const char *name) {
     return;
   }
   if (old != NULL)
-    qfs_inode_lose_name_locked(fs, old, name); /* N1 */
+    qfs_inode_lose_name_locked(fs, old, name); /* A name belongs to at most one inode. */
   if (inode->links == NULL)
     inode->links = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
   char *own = g_strdup(name);
@@ -52,7 +52,9 @@ void qfs_names_offer_link_locked(QfsFs *fs, QfsInode *inode, const char *name, g
       (there != NULL && qfs_coherence_is_marked_locked(fs, name, generation)))
     return;
   if (there != NULL)
-    qfs_inode_unname_locked(fs, there, g_strdup(name)); /* fs/multihost/relocate.h V2 */
+    /* The displaced inode loses the name but keeps its key, so that requests can still find out
+     * where its file went. */
+    qfs_inode_unname_locked(fs, there, g_strdup(name));
   qfs_inode_add_link_locked(fs, inode, name);
 }
 
@@ -111,7 +113,8 @@ guint qfs_inode_nlink_locked(const QfsInode *inode) {
     return 0;
   if (qfs_inode_is_linked_locked(inode) && inode->record != NULL && inode->record->attr.nlink > 0)
     return inode->record->attr.nlink;
-  return 1; /* directories too: 1 says "links are not counted" */
+  /* Directories also report 1, which by convention means that subdirectories are not counted. */
+  return 1;
 }
 
 QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link) {
@@ -131,7 +134,7 @@ QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 gener
   const char *name = get->key;
   QfsRecord *record = get->record;
   if (strcmp(record->key, name) == 0)
-    qfs_names_drop_link_locked(fs, name); /* N1 */
+    qfs_names_drop_link_locked(fs, name); /* The name is now a file's own key, not a hard link. */
   QfsInode *inode = qfs_inode_of_record_locked(fs, record, qfs_known_of(get), generation, keep);
   if (strcmp(record->key, name) != 0 && fs->is_shared)
     qfs_names_offer_link_locked(fs, inode, name, generation);

@@ -1,20 +1,24 @@
-/* links.h - the names of inodes: one that is the inode's key, or several that lead to it.
+/* links.h - the names of inodes, including hard links.
  *
- * A file that was linked has a key of its own, "/link/ID" (storage/record/record.h), and so has its
- * inode: whatever is done to the file goes there, through whichever name it was found. Which names
- * lead to it is known as far as the kernel looked them up, and kept as long as the inode is.
+ * An ordinary file's name is its key. A hard-linked file is stored under a key of its own,
+ * "/link/ID" (storage/record/record.h). Its inode has that key too, so every operation goes to
+ * that key regardless of the name used. The inode remembers, for as long as it exists, the names
+ * that the kernel has looked up.
  *
  * Invariants
- *   N1. At most one inode has a name: as its key (inode.h I1), or among its links. Only a named
- *       inode with a key below "/link" has links.
- *   N2. An answer of the engine about a name may be older or newer than what is known here only
- *       while a link or a rename is on its way: then it is asked for again (qfs_names_outran).
- *   N3. An inode can lose its name while a link, rename or unlink holds it: `quorumfs put` and
- *       `delete` do not take the kernel's lock of the directory, and a change that timed out may
- *       come late. That inode stays a former one (unlinked.h). Nobody knows which file the request
- *       has met, so its names count as changed by somebody else (qfs_fs_key_changed).
+ *   N1. A name belongs to at most one inode, either as its key or as one of its links. Only a
+ *       named inode with a key below "/link" has links.
+ *   N2. The engine's result for a name can disagree with the inode table only while a link or
+ *       rename is in progress. The caller then repeats the request (see
+ *       qfs_names_outran_locked).
+ *   N3. An inode can lose its name even while a link, rename or unlink has blocked it. `quorumfs
+ *       put` and `quorumfs delete` do not take the kernel's directory lock, and a change that
+ *       timed out may take effect late. Such an inode stays detached (unlinked.h). It is then
+ *       unknown which file the request affected, so the request's names are treated as changed
+ *       externally (qfs_fs_key_changed).
  *
- * Threading: fs->lock held.
+ * Threading: functions whose names end in _locked require fs->lock. None of these functions can
+ * fail.
  */
 #pragma once
 
@@ -22,44 +26,54 @@
 
 G_BEGIN_DECLS
 
+/* These functions create and free the table of hard link names, fs->by_link. */
 void qfs_names_init(QfsFs *fs);
 void qfs_names_free(QfsFs *fs);
 
+/* Returns TRUE if the inode is a hard-linked file, which has a key below "/link". */
 gboolean qfs_inode_is_linked_locked(const QfsInode *inode);
-/* `name` leads to the linked inode, and to no other. */
+/* Records `name` as a hard link to `inode`, and removes the name from any other inode. */
 void qfs_inode_add_link_locked(QfsFs *fs, QfsInode *inode, const char *name);
-/* The same on a shared store, where the inode may have been removed, and where another one may have
- * got the name since `generation`. Then nothing happens. */
+/* The multi-host variant of qfs_inode_add_link_locked. Does nothing if the file has been
+ * removed, or if another inode may have received the name since `generation`. */
 void qfs_names_offer_link_locked(QfsFs *fs, QfsInode *inode, const char *name, guint64 generation);
-/* Nobody knows any more where `name` leads to, if it was a link. */
+/* Forgets which inode `name` refers to, if the name is a hard link. */
 void qfs_names_drop_link_locked(QfsFs *fs, const char *name);
+/* Forgets all hard link names of the inode. */
 void qfs_inode_drop_links_locked(QfsFs *fs, QfsInode *inode);
-/* The inode takes, or loses, a name, in whichever way it has names. */
+/* These functions give a name to an inode or remove one from it, whether or not the file is
+ * hard-linked. */
 void qfs_inode_take_name_locked(QfsFs *fs, QfsInode *inode, const char *name);
 void qfs_inode_lose_name_locked(QfsFs *fs, QfsInode *inode, const char *name);
-/* It was linked: its key is `key` now, below "/link", its former one a link like `name`. */
+/* Updates an inode after a successful link. Its key becomes `key`, which is below "/link". Both
+ * its previous key and `name` become hard links to it. */
 void qfs_inode_become_linked_locked(QfsFs *fs, QfsInode *inode, const char *key, const char *name);
-/* After a request that took `name` away, as it was asked for with `keep` (or NULL): `left` is what
- * the engine says of the file now, or NULL. */
+/* Updates an inode after a request has removed `name`. `keep` is the orphan key that the request
+ * specified, or NULL. `left` is the file's record after the removal, or NULL. */
 void qfs_inode_name_taken_locked(QfsFs *fs, QfsInode *inode, const char *name, const char *keep,
                                  QfsRecord *left, guint64 generation);
-/* N3, of an inode that a request has held. `inode` may be NULL. */
+/* Returns TRUE if an inode that a request had blocked has nevertheless lost its name, for
+ * example to `quorumfs put`. `inode` may be NULL. */
 static inline gboolean qfs_inode_has_lost_name_locked(const QfsFs *fs, const QfsInode *inode) {
   return inode != NULL && !inode->named && !fs->is_shared;
 }
+/* Returns the link count to report as st_nlink. */
 guint qfs_inode_nlink_locked(const QfsInode *inode);
 
-/* A LINK's file, if its inode is known; not referenced. */
+/* Returns the inode of the file that the hard link record `link` refers to, or NULL if that
+ * inode is not in memory. No reference is added. */
 QfsInode *qfs_names_of_link_locked(QfsFs *fs, const QfsRecord *link);
-/* N2: `record` was the answer about `name`. */
+/* Returns TRUE if `record`, the engine's result for `name`, disagrees with the inode table
+ * because of a concurrent link or rename. The caller should then repeat the request. */
 gboolean qfs_names_outran_locked(QfsFs *fs, const char *name, const QfsRecord *record);
-/* The inode of the answer about a name (qfs_inode_of_record_locked), to which the name leads from
- * now on. Referenced. */
+/* Returns a new reference to the inode for the result of `get`, as qfs_inode_of_record_locked
+ * does, and associates the requested name with that inode. */
 QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 generation,
                                  gboolean keep);
 
-/* Names that are known to lead to the file at `key`, in order, NULL-terminated, newly allocated: at
- * most `max`, among them the one that was looked up last. Takes the lock. */
+/* Returns up to `max` known hard link names of the file at `key`, including the name that was
+ * looked up last. The result is a sorted, NULL-terminated array that the caller frees. Takes
+ * fs->lock. */
 char **qfs_names_known(const char *key, guint max, gpointer fs);
 
 G_END_DECLS

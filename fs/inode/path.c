@@ -1,4 +1,4 @@
-/* path.c - see path.h. */
+/* path.c - builds paths from keys, and resolves paths to keys through the engine. */
 #include "fs/inode/path.h"
 #include "fs/fuse/notify.h"
 
@@ -52,14 +52,14 @@ QfsRecord *qfs_paths_record(guint64 number, gpointer data) {
   return record;
 }
 
-/* --- from paths to keys --- */
+/* --- Resolving a path to a key --- */
 
 typedef struct {
   QfsEngine *engine;
   char *path;
-  const char *rest; /* of `path`: what is not looked at yet */
+  const char *rest; /* The part of `path` that is not resolved yet. */
   const QfsCaller *reserver;
-  gboolean in_reserved; /* the walk is in a directory that is only reserved */
+  gboolean in_reserved; /* TRUE if the current directory is only reserved and does not exist. */
   gint64 since_us;
   QfsPathsFound found;
   gpointer user_data;
@@ -87,7 +87,7 @@ static void looked_up(QfsRequest *request, gpointer user_data) {
   const gboolean is_place =
       request->status == QFS_OK && request->record != NULL && request->record->number != 0 &&
       (request->record->kind == QFS_KIND_DIRECTORY || request->record->kind == QFS_KIND_TOMBSTONE);
-  if (is_root) { /* it is there before it has a record */
+  if (is_root) { /* The root directory exists even before it has a record. */
     enter(walk, QFS_ROOT_NUMBER, request->status == QFS_OK ? request->record : NULL);
   } else if (is_absent && walk->reserver != NULL) {
     QfsRequest *place = qfs_request_new(QFS_REQUEST_REMOVE, request->key, looked_up, walk);

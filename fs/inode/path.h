@@ -1,7 +1,12 @@
-/* path.h - keys of the store, and paths below the mountpoint, by which people call them.
+/* path.h - converts between keys in the store and paths below the mount point.
  *
- * A key names its directory by number (storage/record/record.h). Which name leads to a directory is
- * known here of those that the kernel has looked up, and of all that are above them.
+ * A key identifies its directory by number (storage/record/record.h). The daemon knows the names
+ * of only those directories that the kernel has looked up, and of their ancestors.
+ *
+ * Threading: functions whose names end in _locked require fs->lock. The others must be called
+ * without it.
+ *
+ * Errors: only qfs_paths_find can fail. It passes a QfsStatus to its callback.
  */
 #pragma once
 
@@ -10,24 +15,32 @@
 
 G_BEGIN_DECLS
 
-/* The directory of this number, if it is known; not referenced. Lock held. */
+/* Returns the inode of the directory with this number, or NULL if it is not in memory. No
+ * reference is added. */
 QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number);
-/* That in which `key` is. */
+/* Returns the inode of the directory that contains `key`, or NULL if it is not in memory. No
+ * reference is added. */
 QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key);
-/* The same, and the kernel is to drop that name (qfs_notify_entry). NULL: it has no such name. */
+/* Asks the kernel to drop its directory entry for `key` (qfs_notify_entry), and returns the
+ * parent directory without adding a reference. Returns NULL if the parent is not in memory, in
+ * which case the kernel has no such entry. */
 QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean gentle);
-/* The same, and it forgets the listing and the attributes of the directory. */
+/* Like qfs_paths_drop_entry_locked, but also invalidates the parent directory's cached listing
+ * and attributes. */
 void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean gentle);
 
-/* The path of `key` from the mountpoint on, newly allocated; of directories that are not known the
- * number: "#12/a". Takes the lock. */
+/* Returns the path of `key` relative to the mount point, which the caller frees. A directory
+ * whose name is unknown appears as its number, as in "#12/a". Takes fs->lock. */
 char *qfs_paths_of_key(const char *key, gpointer fs);
-/* The record of a directory, referenced; NULL: it is not known. Takes the lock. */
+/* Returns a new reference to the cached record of a directory, or NULL if there is none. Takes
+ * fs->lock. */
 QfsRecord *qfs_paths_record(guint64 number, gpointer fs);
 
-/* Called once, perhaps at once. `key` and `dir`, the record of its directory, are borrowed, and
- * NULL unless QFS_OK. QFS_NOT_FOUND, QFS_NOT_DIRECTORY: something above the key is no directory;
- * others: it can't be told. */
+/* Receives the result of qfs_paths_find. It is called exactly once, possibly before
+ * qfs_paths_find returns. `key` and `dir`, the record of the key's directory, are borrowed, and
+ * are NULL unless the status is QFS_OK. QFS_NOT_FOUND and QFS_NOT_DIRECTORY mean that an
+ * ancestor is missing or is not a directory. Any other status means that the path could not be
+ * resolved. */
 typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord *dir,
                               gpointer user_data);
 /* Finds the key of `path`, which need not exist. `path` has no "//", "." or "..". If `reserver` is

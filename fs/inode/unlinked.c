@@ -1,4 +1,5 @@
-/* unlinked.c - see unlinked.h. */
+/* unlinked.c - preserves the last version of detached inodes, and redirects their writers to the
+ * file that now has the name. */
 #include "fs/inode/unlinked.h"
 #include "fs/file/readers_and_truncation.h"
 #include "fs/inode/access.h"
@@ -35,7 +36,9 @@ void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
   g_mutex_unlock(&fs->lock);
   qfs_engine_pin(fs->engine, kept->object);
   g_mutex_lock(&fs->lock);
-  if (inode->kept == NULL) { /* only now: a FORGET would have dropped the pin before it was made */
+  /* Set `kept` only after the pin exists. Otherwise a concurrent FORGET could release the pin
+   * before it was taken. */
+  if (inode->kept == NULL) {
     inode->kept = kept;
     return;
   }
@@ -45,7 +48,9 @@ void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode) {
 }
 
 GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last) {
-  if (inode->key != NULL || inode->nlookup == 0) /* then no FORGET will come */
+  /* Release the pin now if the inode was not detached, or if no FORGET will arrive to release
+   * it. */
+  if (inode->key != NULL || inode->nlookup == 0)
     return qfs_former_end_locked(inode);
   if (last == NULL)
     return NULL;
@@ -63,7 +68,8 @@ GSList *qfs_former_end_locked(QfsInode *inode) {
 GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   GHashTableIter iter;
   gpointer name;
-  /* What was pinned before may be a version that another host has replaced since. */
+  /* On a multi-host store, the version pinned earlier may since have been replaced by another
+   * host, so pin `last` instead. */
   GSList *pins = fs->is_shared ? qfs_former_end_locked(inode) : NULL;
   if (fs->is_shared && inode->nlookup > 0) {
     inode->kept = qfs_record_ref(last);
@@ -105,7 +111,8 @@ gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wi
   return TRUE;
 }
 
-/* FALSE: the handle was closed meanwhile. */
+/* Moves a handle from its detached inode to `inode`. Returns FALSE if the handle has been closed
+ * meanwhile. */
 static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode, GSList **pins) {
   QfsInode *former = handle->inode;
   if (handle->announced || g_queue_link_index(&former->handles, &handle->link) < 0)
@@ -120,7 +127,8 @@ static gboolean move_handle_locked(QfsFs *fs, QfsHandle *handle, QfsInode *inode
   return TRUE;
 }
 
-/* O2. The kernel has checked the caller's rights to the former file only. */
+/* Returns TRUE if the call may be redirected to the file `found`. The kernel has checked the
+ * caller's permissions only on the detached inode, so a different file needs a check here. */
 static gboolean may_follow_locked(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   return found->number == call->inode->record->number ||
@@ -162,7 +170,8 @@ gboolean qfs_former_follow_unlock(QfsCall *call) {
   if (inode->key != NULL || inode->record == NULL || call->attempts++ >= ATTEMPTS_MAX)
     return FALSE;
   if (qfs_key_is_in(inode->record->key, QFS_ORPHAN_DIR))
-    /* what was kept of it is being removed, and who would write there finds nothing */
+    /* The record is that of an orphan which is being removed, so there is no file to redirect
+     * the writer to. */
     return FALSE;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->record->key, NULL, NULL);
   g_mutex_unlock(&call->fs->lock);

@@ -1,32 +1,36 @@
-/* unlinked.h - inodes whose name has gone to somebody else, or is gone: the file was removed, another
- * one was renamed over it, or `quorumfs put` or `delete` replaced it.
+/* unlinked.h - detached inodes, which the kernel still uses although they have lost their name.
  *
- * An OPEN carries the inode's number and holds no lock of the directory, so it may come after the
- * name was taken: who opened the name in time reads the file that had it. And who has it open
- * already goes on with that, whole. (A file that is open while its last name is removed or renamed
- * over stays writable, too: fs/ops/namespace.c.)
+ * An inode is detached when its file is removed, when another file is renamed over it, or when
+ * `quorumfs put` or `quorumfs delete` replaces it. An OPEN request identifies the file by node
+ * ID and holds no directory lock, so it can arrive after the name is gone. A process that
+ * resolved the name in time reads the file that had the name, and a process that already has the
+ * file open can read that version to its end. (A file that is open when unlink or rename removes
+ * its last name also stays writable; see fs/ops/namespace.c.)
  *
  * Invariants
- *   O1. A former inode has no key, and its record is the last version under its name. With
- *       QFS_KNOWN_ALL it has the bytes: in memory, or in chunks that are pinned from before the
- *       change until the kernel forgets the inode. Without, OPEN and READ fail with ESTALE, at
- *       which open(2) looks the name up again, and never invent zeros.
+ *   O1. A detached inode has no key, and its record is the last version under its name. If
+ *       `known` is QFS_KNOWN_ALL, the data is available, either in memory or in chunks that stay
+ *       pinned from before the change until the kernel forgets the inode. Otherwise OPEN and
+ *       READ fail with ESTALE, which makes open(2) look the name up again. They never return
+ *       zeros in place of missing data.
  *
- *   O2. A handle that only writes, or appends, and an OPEN for one, goes on with the file that
- *       has the name now: `>>` into a log does not end when somebody puts the log. The kernel takes
- *       such a handle for one of the former inode: an open with O_TRUNC empties the pages of that
- *       one, and waits for its readers, too. So each WRITE must tell the kernel that the new inode
- *       has changed. A handle never goes on with another file than its own, and an OPEN only if
- *       the caller owns that file, or is root.
+ *   O2. A write-only or appending handle, and a write-only OPEN, are redirected to the inode
+ *       that now has the name. Appending to a log therefore continues after `quorumfs put`
+ *       replaces the log. The kernel still associates such a handle with the detached inode, so
+ *       an open with O_TRUNC empties that inode's pages and also waits for its readers. Each
+ *       WRITE must notify the kernel that the new inode has changed. A handle is redirected only
+ *       if the file number is unchanged. An OPEN may be redirected to a different file only if
+ *       the caller owns that file or is root.
  *
- *   O3. An open(2) that fails with ESTALE is tried again by the kernel once. So for a while after
- *       that files which are removed in this directory are kept as if they were open.
+ *   O3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
+ *       failure, files that are removed from the same directory are therefore preserved as if
+ *       they were open.
  *
- *   O4. chmod, utime, truncate, setxattr and getxattr of a path carry a number, too. Who found the
- *       name in time has changed, or reads, what it was then: that counts as having come before the
- *       change of the name.
+ *   O4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
+ *       ID. If the caller resolved the name in time, the operation applies to the detached
+ *       inode, as if it had happened before the name changed.
  *
- * Threading: fs->lock, as named.
+ * Threading: all functions are called with fs->lock held.
  */
 #pragma once
 
@@ -34,31 +38,36 @@
 
 G_BEGIN_DECLS
 
-/* The name of `inode` (may be NULL) is to be taken: what is kept of it will be its last version, so
- * the engine is asked if that is not known. Before `inode` is blocked. Lock held. FALSE: held
- * still, go on. TRUE: released, the call runs again. */
+/* Fetches the current record of `inode` (which may be NULL) if it is not known, so that the last
+ * version can be preserved when the name is removed. Call this before blocking the inode.
+ * Returns TRUE if fs->lock was released and the call will run again, or FALSE if the lock is
+ * still held and the caller may proceed. */
 gboolean qfs_former_get_first_unlock(QfsCall *call, QfsInode *inode);
-/* The name is about to be taken: `inode` is blocked (inode.h I4), and nothing is under way there.
- * Releases the lock for a moment. */
+/* Pins the inode's current version before its name is removed. The inode must be blocked and
+ * have no change in progress. Temporarily releases fs->lock. */
 void qfs_former_prepare_locked(QfsFs *fs, QfsInode *inode);
-/* After the change, whether it succeeded or not: without a key the inode goes on as `last` (NULL:
- * unknown). Returns what qfs_fs_drop_pins gets after unlocking. */
+/* Call this after an attempt to remove the inode's name, whether or not it succeeded. If the
+ * inode is now detached, `last` becomes its record unless it is NULL. Returns pins to pass to
+ * qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_former_begin_locked(QfsInode *inode, const QfsRecord *last);
-/* `quorumfs put`, on whichever host, has replaced `last`: the inode goes on as that, and its names
- * get another one. `last` may be NULL unless the store is shared. The result as above. */
+/* Detaches the inode after `quorumfs put` on any host has replaced the version `last`. The inode
+ * continues to show `last`, and its names will get a new inode. `last` may be NULL except on a
+ * multi-host store. Returns pins to pass to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_former_put_over_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last);
-/* The kernel forgets it. The result as above. */
+/* Releases the version preserved for an inode that the kernel has forgotten. Returns pins to
+ * pass to qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_former_end_locked(QfsInode *inode);
 
-/* O3: an OPEN of the former `inode` fails. */
+/* Records that an OPEN of the detached `inode` failed with ESTALE. Files removed from the same
+ * directory are then preserved for a while, so that the kernel's single retry succeeds. */
 void qfs_former_missed_locked(QfsFs *fs, const QfsInode *inode);
-/* O4: changes what is kept of `inode`: attributes (qfs_attr_change) and, unless NULL, the list of
- * extended attributes. FALSE: it can't be: the inode has its name still, or nothing is known of it,
- * or the size is to change of what somebody has open. */
+/* Changes the attributes of a detached inode in memory (see qfs_attr_change), and replaces its
+ * extended attributes unless `xattrs` is NULL. Returns FALSE if the inode is not detached, if it
+ * has no record, or if the request would change the size of an open file. */
 gboolean qfs_former_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish, GBytes *xattrs);
-/* O2: for a call of such a writer whose inode is a former one. Lock held. FALSE:
- * held still, there is nothing to follow. TRUE: released; the call runs again with the inode that
- * has the name now, or fails with ESTALE. */
+/* Redirects a writer's call from a detached inode to the inode that now has the name. Returns
+ * FALSE, with fs->lock still held, if there is nothing to redirect. Otherwise releases the lock
+ * and returns TRUE; the call then runs again with the new inode or fails with ESTALE. */
 gboolean qfs_former_follow_unlock(QfsCall *call);
 
 G_END_DECLS

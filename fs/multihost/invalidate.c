@@ -1,4 +1,5 @@
-/* invalidate.c - see invalidate.h. */
+/* invalidate.c - the listener that updates inodes and invalidates kernel caches when another
+ * host changes the store. */
 #include "fs/multihost/invalidate.h"
 #include "fs/file/page_cache.h"
 #include "fs/inode/links.h"
@@ -8,7 +9,8 @@
 #include "fs/multihost/retry.h"
 #include "fs/multihost/validity.h"
 
-/* A reader of the page cache that only lacks a processor is waited for so long after its open. */
+/* Maximum time after its open that the listener waits for a cached reader whose thread is still
+ * runnable. */
 #define READER_WAIT_MAX_US 500000
 #define READER_LOOK_US 200
 
@@ -25,7 +27,7 @@ static QfsInode *inode_of_locked(const QfsFs *fs, const QfsRecord *record) {
   return record != NULL ? qfs_moves_inode_locked(fs, qfs_inode_number(record)) : NULL;
 }
 
-/* --- readers --- */
+/* --- Readers --- */
 
 static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
@@ -38,9 +40,10 @@ static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
   return FALSE;
 }
 
-/* The page cache can't hold two versions. So who has just opened the file gets a moment to read it,
- * as before a `>` on this host. Such a reader needs no request (validity.h K5), and later ones
- * bypass the cache. Releases the lock meanwhile. */
+/* Gives processes that have just opened the file a short time to read it before it is replaced,
+ * because the page cache cannot hold two versions. A local open with O_TRUNC waits in the same
+ * way. These readers need no engine request, and later readers bypass the cache. Releases
+ * fs->lock while waiting. */
 static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
   QfsInode *inode;
   while ((inode = inode_of_locked(fs, replaced)) != NULL && has_new_cached_reader_locked(inode)) {
@@ -53,7 +56,7 @@ static void wait_for_readers_locked(QfsFs *fs, const QfsRecord *replaced) {
 
 GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
   const QfsInode *inode = handle->inode;
-  if (offset == 0 && handle->has_read) { /* another pass */
+  if (offset == 0 && handle->has_read) { /* The reader is starting another pass over the file. */
     handle->next_offset = 0;
     return qfs_handle_unpin_locked(handle, NULL);
   }
@@ -67,7 +70,7 @@ GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset) {
   return NULL;
 }
 
-/* --- one key --- */
+/* --- A change of one key --- */
 
 static gboolean has_reader_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next)
@@ -78,7 +81,8 @@ static gboolean has_reader_locked(const QfsInode *inode) {
 
 static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
   inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-  /* execve(2) may be about to open what was put, and maps it without asking for its size. */
+  /* Update the kernel's size after a put even if the file has no reader. execve(2) may be about
+   * to open the file, and maps it without asking for its size. */
   if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT)
     qfs_pages_follow_locked(fs, inode, write->after);
   else
@@ -89,10 +93,11 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
   }
   inode->shared.replaced = write->after->timestamp;
   if (!inode->pending)
-    qfs_inode_clear_debts_locked(fs, inode); /* fs/file/handle.h H1 */
+    /* The other host's newer version cancels any deferred truncation on this host. */
+    qfs_inode_clear_debts_locked(fs, inode);
 }
 
-/* The file stays at its key. */
+/* Handles a change by another host that leaves the file at the same key. */
 static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write) {
   const QfsAttr *before = &write->before->attr, *after = &write->after->attr;
   if (S_ISREG(inode->mode) &&
@@ -100,29 +105,35 @@ static void file_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrit
     bytes_changed_locked(fs, inode, write);
   if (after->mtime_ns != before->mtime_ns &&
       (after->ctime_ns >= inode->times_ns || !inode->times_dirty))
-    inode->times_ns = 0; /* a directory's remembered times give way */
+    inode->times_ns = 0; /* The other host's mtime overrides the directory times held in memory. */
 }
 
-/* Does the open file go on as the version that was put over? Not while this host changes it: the
- * answer to that has to find the inode that has the name. */
+/* Returns TRUE if an open file should be detached and keep showing the version that another
+ * host's put has replaced. This is not done while this host is changing the file, because the
+ * result of that change must find the inode under its name. */
 static gboolean stays_behind_locked(const QfsInode *inode, const QfsForeignWrite *write) {
   return write->kind == QFS_FOREIGN_PUT && write->is_whole && S_ISREG(inode->mode) &&
          has_reader_locked(inode) && inode->named && !inode->pending && inode->mutations == 0 &&
          inode->blocked == 0 && inode->shared.seen <= write->before->timestamp;
 }
 
-/* As after a put on this host (fs/inode/unlinked.h). */
+/* Detaches an open file that another host's put has replaced, as a local put would
+ * (fs/inode/unlinked.h). */
 static GSList *stay_behind_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWrite *write,
                                   GSList *voids) {
   voids = qfs_coherence_forget_entry_locked(fs, inode, write->key, FALSE, voids);
-  qfs_paths_drop_entry_locked(fs, write->key, FALSE); /* it would hold the old pieces */
+  /* A cached directory entry would keep the detached inode, and thus its old chunks, alive. */
+  qfs_paths_drop_entry_locked(fs, write->key, FALSE);
   inode->shared.is_unseen =
       inode->record == NULL || inode->record->timestamp != write->before->timestamp;
   qfs_fs_drop_pins(fs, qfs_former_put_over_locked(fs, inode, write->before));
   return voids;
 }
 
-/* The kernel has one entry for a directory, also when that has expired, and moves it when it looks the new name up. In the middle of a rename(2) it cannot move it to another parent, and answers ESTALE. */
+/* Drops the kernel's old entry for a directory that another host has moved to a different
+ * parent. The kernel keeps a single entry per directory, even after it expires, and moves that
+ * entry when it looks up the new name. During a rename(2) it cannot move the entry to another
+ * parent, and would fail with ESTALE. */
 static void drop_moved_directory_locked(QfsFs *fs, const QfsRecord *before,
                                         const QfsRecord *after) {
   const QfsInode *inode = inode_of_locked(fs, before);
@@ -131,7 +142,8 @@ static void drop_moved_directory_locked(QfsFs *fs, const QfsRecord *before,
     qfs_paths_drop_entry_locked(fs, before->key, FALSE);
 }
 
-/* The file has left its key. The other keys of the transaction show where it went. */
+/* Handles a file that another host has removed from its key. The other writes of the same
+ * transaction show whether the file was moved, and where. */
 static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeignWrite *writes,
                              guint n) {
   for (guint i = 0; i < n; i++) {
@@ -147,13 +159,16 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
     qfs_moves_note_locked(fs, before, TRUE);
 }
 
-/* The other host stores the directory's times up to a second later. They are shown here at once. */
+/* Handles a name that another host has created, removed or assigned to a different file. That
+ * host stores the directory's times up to a second later, so this function updates them in
+ * memory immediately. */
 static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *voids) {
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
   if (dir != NULL)
     dir->times_ns = MAX(dir->times_ns, qfs_fs_now_ns());
   if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))
-    qfs_paths_drop_entry_locked(fs, write->key, FALSE); /* it would hold a removed file */
+    /* A cached directory entry would keep the inode of a removed file alive. */
+    qfs_paths_drop_entry_locked(fs, write->key, FALSE);
   qfs_names_drop_link_locked(fs, write->key);
   voids = qfs_coherence_forget_attr_locked(dir, voids);
   return qfs_coherence_forget_entry_locked(fs, inode_of_locked(fs, write->before), write->key,
@@ -169,14 +184,16 @@ static GSList *forget_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *vo
     voids = stay_behind_locked(fs, inode, write, voids);
   else if (inode != NULL && is_file(write->before) && is_file(write->after))
     file_changed_locked(fs, inode, write);
-  /* The kernel answers fgetxattr of an access list from its own copy, which has no timeout. */
+  /* Always invalidate the attributes when the extended attributes change. The kernel serves
+   * fgetxattr for an ACL from its own copy, which never expires. */
   if (inode != NULL && write->after != NULL &&
       !g_bytes_equal(write->before->xattrs, write->after->xattrs))
     return g_slist_prepend(voids, GSIZE_TO_POINTER(inode->ino));
   return qfs_coherence_forget_attr_locked(inode, voids);
 }
 
-/* After the moves. */
+/* Records new hard links and preserves removed files that are still open. Call this after the
+ * moves of the transaction have been applied. */
 static void follow_locked(QfsFs *fs, const QfsForeignWrite *write) {
   const gboolean is_kept = write->after != NULL && qfs_key_is_in(write->key, QFS_ORPHAN_DIR);
   QfsInode *inode = inode_of_locked(fs, write->after);
@@ -193,7 +210,7 @@ static void follow_locked(QfsFs *fs, const QfsForeignWrite *write) {
   qfs_following_keep_locked(fs, inode);
 }
 
-/* --- all keys --- */
+/* --- A change of all keys --- */
 
 static GSList *forget_all_locked(QfsFs *fs) {
   GSList *voids = NULL;

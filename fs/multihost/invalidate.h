@@ -1,8 +1,13 @@
-/* invalidate.h - the listener of a shared store: what a change by another host does to this mount.
+/* invalidate.h - applies changes made by other hosts to this mount's caches.
  *
- * It marks keys (validity.h), moves inodes (relocate.h) and has the kernel forget. It shows no
- * record (cluster/multihost.h S5), and waits for no request and no lock of the kernel. It waits only
- * for who has just opened a cached value that is replaced, half a second at most.
+ * This module is the change listener of a multi-host store. It marks keys as changed
+ * (validity.h), updates the keys of moved inodes (relocate.h), and invalidates the kernel's
+ * caches. It never exposes a new version, because other hosts may still show the old one until
+ * an engine request returns the new one (cluster/multihost.h).
+ *
+ * Threading: the listener never waits for a request or for a kernel lock. It waits only for a
+ * reader that has just opened a cached file which is being replaced, and for at most half a
+ * second. Neither function can fail.
  */
 #pragma once
 
@@ -10,12 +15,14 @@
 
 G_BEGIN_DECLS
 
-/* As QfsForeignFunc. */
+/* Processes the `n` writes of another host's transaction; see QfsForeignFunc. If `n` is 0, any
+ * key may have changed. Takes fs->lock. */
 void qfs_foreign_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n);
 
-/* Before a read(2) at `offset`. A reader finishes the version that it began, however slowly, when
- * another host replaces the value. It sees at once what another host writes in place. Returns what
- * qfs_fs_drop_pins gets after unlocking. */
+/* Updates the handle's pinned version before a read(2) at `offset`. If another host replaces the
+ * value, the reader finishes the version that it began, however slowly it reads. If another host
+ * writes in place, the reader sees the change immediately. Returns pins to pass to
+ * qfs_fs_drop_pins after releasing fs->lock. */
 GSList *qfs_foreign_check_pin_locked(QfsHandle *handle, guint64 offset);
 
 G_END_DECLS

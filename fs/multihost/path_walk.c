@@ -1,18 +1,20 @@
-/* path_walk.c - see path_walk.h. */
+/* path_walk.c - tracks the current system call of each client thread. */
 #include "fs/multihost/path_walk.h"
 
 #include <linux/fuse.h>
 
-/* Threads that share a slot displace each other, which costs them a request. */
+/* Size of the table of client threads. Threads that hash to the same slot displace each other,
+ * which only costs an extra engine request. */
 #define SLOTS 1021
 
 typedef struct {
   pid_t thread;
   gint64 since_us;
-  fuse_ino_t checked; /* of its last GETATTR; 0: something else came since */
-  gint64 checked_us;  /* monotonic */
-  fuse_ino_t told;    /* of the answer to its last request; 0: none */
-  gint64 told_us;     /* monotonic */
+  /* Node ID of the thread's last GETATTR, or 0 if an unrelated request has followed. */
+  fuse_ino_t checked;
+  gint64 checked_us; /* Monotonic time of the thread's last GETATTR. */
+  fuse_ino_t told;   /* Node ID in the reply to the thread's last request, or 0. */
+  gint64 told_us;    /* Monotonic time of the reply that returned `told`. */
 } Walk;
 
 struct QfsWalks {
@@ -45,7 +47,7 @@ static gboolean continues_locked(const QfsFs *fs, const Walk *walk,
   case FUSE_UNLINK:
   case FUSE_RMDIR:
     return follows_check_locked(fs, walk, header->nodeid);
-  case FUSE_GETATTR: /* a second one is another stat(2) */
+  case FUSE_GETATTR: /* A second GETATTR of the same inode belongs to a new stat(2). */
     return walk->checked != header->nodeid && !(getattr->getattr_flags & FUSE_GETATTR_FH) &&
            follows_answer(walk, header->nodeid);
   case FUSE_GETXATTR:

@@ -1,15 +1,18 @@
-/* path_walk.h - which requests of the kernel belong to one system call. For a shared store.
+/* path_walk.h - determines which FUSE requests belong to the same system call, on a multi-host
+ * store.
  *
- * Without caches open("d/f") is GETATTR, LOOKUP d, GETATTR d, LOOKUP f, GETATTR f, OPEN f. One
- * request to the store confirms them all if they have the same `since_us` (cluster/request.h). FUSE
- * names only the thread. A request continues that thread's system call in two cases:
+ * Without caching, open("d/f") causes GETATTR, LOOKUP d, GETATTR d, LOOKUP f, GETATTR f and OPEN
+ * f. A single request to the store can validate all of them if they share the same `since_us`
+ * (cluster/request.h). FUSE identifies only the calling thread, so this module treats a request
+ * as part of that thread's previous system call in two cases:
  *
- *   - The kernel checks permissions before it, and has no attributes to check them with. Then the
- *     thread's last GETATTR of that inode was the check.
- *   - It asks about the inode that the thread was told of less than QFS_WALK_STEP_US ago. That is a
- *     guess: fstat(2) straight after open(O_PATH) looks the same, and shows the file as of then.
+ *   - The kernel checks permissions before this kind of request, and has no cached attributes
+ *     for the check. The thread's last GETATTR of that inode must then have been the check.
+ *   - The request concerns the inode that was returned to the thread less than QFS_WALK_STEP_US
+ *     ago. This is a heuristic: an fstat(2) directly after open(O_PATH) looks the same, and
+ *     shows the file as it was at the open.
  *
- * Threading: fs->lock, as named.
+ * Threading: fs->lock protects the state. These functions cannot fail.
  */
 #pragma once
 
@@ -19,10 +22,11 @@ G_BEGIN_DECLS
 
 #define QFS_WALK_STEP_US 500
 
-QfsWalks *qfs_walks_new(void); /* free with g_free */
-/* Is given every request. Returns when its system call began, or later, by qfs_boottime_us. */
+QfsWalks *qfs_walks_new(void); /* Creates the state; free it with g_free. */
+/* Returns the start time of the system call that caused `request`, or a later time, on the clock
+ * of qfs_boottime_us. The session calls this for every request. Takes fs->lock. */
 gint64 qfs_walks_note_request(QfsFs *fs, const struct fuse_buf *request);
-/* A LOOKUP or GETATTR is about to be answered with call->inode. */
+/* Records that call->inode is about to be returned in the reply to a LOOKUP or GETATTR. */
 void qfs_walks_note_answer_locked(const QfsCall *call);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* relocate.c - see relocate.h. */
+/* relocate.c - applies renames and removals to the inodes of a multi-host store, in timestamp
+ * order. */
 #include "fs/multihost/relocate.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
@@ -12,7 +13,7 @@ typedef struct {
   gboolean is_removed;
 } Move;
 
-/* --- numbers --- */
+/* --- The table of file numbers --- */
 
 QfsInode *qfs_moves_inode_locked(const QfsFs *fs, guint64 number) {
   QfsInode *inode = g_hash_table_lookup(fs->by_file, GSIZE_TO_POINTER(number));
@@ -42,7 +43,7 @@ void qfs_moves_register_locked(QfsFs *fs, QfsInode *inode, guint64 number) {
   g_hash_table_insert(fs->by_file, GSIZE_TO_POINTER(number), inode);
 }
 
-/* --- one inode --- */
+/* --- Updating one inode --- */
 
 static gboolean is_orphan(const char *key) {
   return qfs_key_is_in(key, QFS_ORPHAN_DIR);
@@ -63,7 +64,8 @@ void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record,
     return;
   if (there != NULL && there->shared.seen > record->timestamp &&
       qfs_coherence_is_marked_locked(fs, record->key, generation)) {
-    qfs_inode_unname_locked(fs, inode, g_strdup(record->key)); /* it has moved on since */
+    /* A newer file has this key, so the inode's file must have moved again since this record. */
+    qfs_inode_unname_locked(fs, inode, g_strdup(record->key));
     return;
   }
   if (there != NULL)
@@ -71,7 +73,8 @@ void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record,
   qfs_inode_rename_locked(fs, inode, record->key);
 }
 
-/* What is held for a removed file is held until the kernel forgets it. */
+/* Drops the kernel's directory entries for a removed file. The data preserved for the file is
+ * released only when the kernel forgets the inode. */
 static void drop_entries_locked(QfsFs *fs, const QfsInode *inode) {
   qfs_paths_drop_entry_locked(fs, inode->key, FALSE);
   if (inode->record != NULL && strcmp(inode->record->key, inode->key) != 0)
@@ -82,12 +85,14 @@ void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key) {
   if (inode->shared.last != NULL && inode->key != NULL)
     drop_entries_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, g_strdup(key));
-  qfs_coherence_mark_locked(fs, key); /* the marks of its former key count no more */
+  /* Change marks on the previous key no longer apply to this inode, so mark the new key. */
+  qfs_coherence_mark_locked(fs, key);
   set_last_locked(fs, inode, NULL);
 }
 
 static void remove_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
-  /* A directory that is made anew has the same number. */
+  /* Ignore a removal that is older than the last version seen. A directory that is created again
+   * gets the same number, so an old removal could otherwise hit it. */
   if (is_orphan(inode->key) || last->timestamp < inode->shared.seen || last == inode->shared.last)
     return;
   if (qfs_inode_is_dir(inode)) {
@@ -110,7 +115,7 @@ static void apply_locked(QfsFs *fs, const Move *move) {
     qfs_moves_seen_locked(fs, inode, move->record, 0);
 }
 
-/* --- the moves --- */
+/* --- The list of recent moves --- */
 
 void qfs_moves_note_locked(QfsFs *fs, const QfsRecord *record, gboolean is_removed) {
   qfs_coherence_mark_locked(fs, record->key);
@@ -122,7 +127,8 @@ void qfs_moves_note_locked(QfsFs *fs, const QfsRecord *record, gboolean is_remov
     qfs_moves_forget_locked(fs, fs->generation);
 }
 
-/* The file has lost the name `key`. `left` is what the answer says of it; NULL: nothing. */
+/* Records that a file has lost the name `key`. `left` is the file's record from the request's
+ * result, or NULL. */
 static void name_taken_locked(QfsFs *fs, const char *key, const QfsRecord *left) {
   const QfsInode *linked = g_hash_table_lookup(fs->by_link, key);
   if (linked != NULL)

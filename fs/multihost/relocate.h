@@ -1,18 +1,23 @@
-/* relocate.h - where the file of an inode is now, when other hosts rename, link and remove it, too.
+/* relocate.h - tracks the current key of each inode while other hosts rename, link and remove
+ * files.
  *
- * On a shared store an inode stands for a file's number. Its key is only where the file was seen
- * last. Answers and the listener report moves in any order (cluster/multihost.h S2), so timestamps
- * decide which one is the last.
+ * On a multi-host store, an inode represents a file number, and its key is only the place where
+ * the file was last seen. Engine results and the change listener report moves in any order
+ * (cluster/multihost.h), so timestamps decide which move is the latest.
  *
  * Invariants
- *   V1. Of the inodes with a key at most one has a given number: the one in fs->by_file.
- *   V2. An inode whose name another file took keeps its key, but is not `named`. A request that
- *       does not find its file there follows it (retry.h).
- *   V3. So does a removed file. It has its `last` version, whole and pinned, until it goes on at
- *       "/orphan/NUMBER". A removed directory has no key.
- *   V4. A move is remembered while an older request is under way, whose answer may make an inode.
+ *   V1. Among the inodes that have a key, at most one has a given file number. That inode is in
+ *       fs->by_file.
+ *   V2. If another file takes an inode's name, the inode keeps its key but is no longer `named`.
+ *       A request that does not find its file at that key is retried at the file's new key
+ *       (retry.h).
+ *   V3. The inode of a removed file also keeps its key. It holds the complete last version,
+ *       pinned, in `last` until the file is stored under "/orphan/NUMBER". The inode of a
+ *       removed directory has no key.
+ *   V4. A move is remembered as long as an older request is outstanding, because that request's
+ *       result may create an inode with the old key.
  *
- * Threading: fs->lock held.
+ * Threading: the caller holds fs->lock. These functions cannot fail.
  */
 #pragma once
 
@@ -20,24 +25,29 @@
 
 G_BEGIN_DECLS
 
-/* V1; NULL: none. Not referenced. */
+/* Returns the inode of the file with this number, or NULL. No reference is added. */
 QfsInode *qfs_moves_inode_locked(const QfsFs *fs, guint64 number);
-/* `inode` stands for this number from now on; it is about to be freed. */
+/* Makes `inode` the inode for this file number. */
 void qfs_moves_register_locked(QfsFs *fs, QfsInode *inode, guint64 number);
+/* Removes an inode that is about to be freed from the table of file numbers. */
 void qfs_moves_unregister_locked(QfsFs *fs, QfsInode *inode);
 
-/* An answer that was asked for at `generation` shows the inode's file as `record`. */
+/* Updates the inode's key from `record`, unless a newer location is already known. `generation`
+ * is the value of fs->generation when the record was requested. */
 void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record, guint64 generation);
-/* The file has moved to record->key. If it `is_removed`, `record` is its last version, whole. */
+/* Records that a file has moved to record->key. If `is_removed` is TRUE, the file was removed
+ * instead, and `record` is its complete last version. */
 void qfs_moves_note_locked(QfsFs *fs, const QfsRecord *record, gboolean is_removed);
-/* The same of whatever a successful request of this host has moved. */
+/* Records the moves and removals that a successful request of this host has made. */
 void qfs_moves_note_answer_locked(QfsFs *fs, const QfsRequest *request);
-/* V3: this host keeps the file at `key` now. */
+/* Records that this host now stores a removed file under the orphan key `key`. */
 void qfs_moves_kept_locked(QfsFs *fs, QfsInode *inode, const char *key);
-char *qfs_moves_orphan_key(const QfsInode *inode); /* newly allocated */
+/* Returns the key "/orphan/NUMBER" for the inode's file, which the caller frees. */
+char *qfs_moves_orphan_key(const QfsInode *inode);
 
-/* V4: applies the moves since `generation` again; forgets those up to `generation`. */
+/* Applies the moves recorded after `generation` again, for inodes that were created since. */
 void qfs_moves_replay_locked(QfsFs *fs, guint64 generation);
+/* Discards the recorded moves up to and including `generation`. */
 void qfs_moves_forget_locked(QfsFs *fs, guint64 generation);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* retry.c - see retry.h. */
+/* retry.c - resubmits engine requests whose file another host has renamed or removed. */
 #include "fs/multihost/retry.h"
 #include "fs/file/handle.h"
 #include "fs/inode/access.h"
@@ -8,21 +8,21 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A GET asks again so often while this host changes the file's name. */
+/* Interval at which a GET is repeated while this host is changing the file's name. */
 #define RETRY_US 1000
 
 typedef struct {
   QfsFs *fs;
-  QfsInode *inode; /* referenced; may be NULL */
+  QfsInode *inode; /* A reference to the inode that the request is for, or NULL. */
   QfsRequest *request;
-  QfsRequestDone done; /* the requester's */
+  QfsRequestDone done; /* The requester's original completion callback. */
   gpointer user_data;
-  guint64 first, latest; /* fs->generation at its submissions */
-  gint64 until_us;       /* it is not sent again after that */
-  GList link;            /* in fs->followed */
+  guint64 first, latest; /* Values of fs->generation at the first and the latest submission. */
+  gint64 until_us;       /* Deadline after which the request is not resubmitted. */
+  GList link;            /* Link in fs->followed. */
 } Followed;
 
-/* Gives the requester its answer. Lock held, released. */
+/* Delivers the final result to the requester and frees `followed`. Releases fs->lock. */
 static void finish_unlock(Followed *followed) {
   QfsFs *fs = followed->fs;
   QfsRequest *request = followed->request;
@@ -74,9 +74,11 @@ static void resubmit_due(gpointer data) {
   resubmit_unlock(followed);
 }
 
-/* --- a removed file --- */
+/* --- Requests for a removed file --- */
 
-/* Pieces are collected in the end, and another host that keeps the file may write to it. */
+/* Returns TRUE if a removed file that is still open must be stored under an orphan key. That is
+ * necessary if it has chunks, which garbage collection would eventually remove, or if another
+ * host has preserved the file and may write to it. */
 static gboolean needs_keeping(const QfsInode *inode) {
   return inode->shared.last != NULL && inode->handles.length > 0 &&
          (!qfs_object_is_none(inode->shared.last->object) || inode->shared.is_kept_elsewhere);
@@ -91,7 +93,9 @@ static void kept(QfsRequest *keep, gpointer user_data) {
     resubmit_unlock(followed);
   } else if (followed->request->type == QFS_REQUEST_GET && inode->shared.last != NULL &&
              !inode->shared.is_kept_elsewhere) {
-    finish_as_unlock(followed, QFS_OK, inode->shared.last); /* a full store can still be read */
+    /* Serve the last version from memory, so that the file stays readable when the store is
+     * full. */
+    finish_as_unlock(followed, QFS_OK, inode->shared.last);
   } else {
     finish_as_unlock(followed, keep->status, NULL);
   }
@@ -113,9 +117,10 @@ static void follow_removed_unlock(Followed *followed) {
   }
 }
 
-/* --- a file whose move this host has missed --- */
+/* --- Requests for a file whose move this host has missed --- */
 
-/* The file is nowhere. It goes on as the version that is known here, if that is whole. */
+/* Handles a file that no longer exists under any key. The inode keeps showing its cached version
+ * if that version is complete, and is detached otherwise. */
 static void lose_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->shared.last != NULL || inode->key == NULL)
     return;
@@ -141,14 +146,15 @@ static void searched(QfsRequest *search, gpointer user_data) {
   qfs_request_free(search);
 }
 
-/* --- answers --- */
+/* --- Results --- */
 
 static gboolean has_missed(const QfsRequest *request) {
   if (request->only_number == 0)
     return FALSE;
   if (qfs_record_exists(request->record))
     return request->record->number != request->only_number;
-  /* LINK lacks the directory of the new name. */
+  /* For LINK, a missing file is reported as QFS_STALE, because QFS_NOT_FOUND means that the new
+   * name's directory is missing. */
   return request->status == (request->type == QFS_REQUEST_LINK ? QFS_STALE : QFS_NOT_FOUND);
 }
 
@@ -162,7 +168,8 @@ static void follow_unlock(Followed *followed) {
   request->more = FALSE;
   if (followed->until_us == 0)
     followed->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
-  if (inode->key == NULL || inode->pending) { /* what was never stored has not moved */
+  /* A detached inode, or a file that was never stored, has no new location to try. */
+  if (inode->key == NULL || inode->pending) {
     finish_as_unlock(followed, request->type == QFS_REQUEST_GET ? QFS_NOT_FOUND : QFS_STALE, NULL);
   } else if (now_us > followed->until_us) {
     finish_as_unlock(followed, QFS_NO_QUORUM, NULL);
@@ -181,7 +188,8 @@ static void follow_unlock(Followed *followed) {
   }
 }
 
-/* A created file is the one that its first write found or made. */
+/* Updates the inode from the record that a request has returned. A pending inode adopts the
+ * number of the file that its first write found or created. */
 static void found_locked(const Followed *followed) {
   QfsFs *fs = followed->fs;
   QfsInode *inode = followed->inode;
@@ -209,9 +217,10 @@ static void answered(QfsRequest *request, gpointer user_data) {
   finish_unlock(followed);
 }
 
-/* --- requests --- */
+/* --- Submitting requests --- */
 
-/* The kernel took the file for a new one, and checked nothing. Another host may have made it. */
+/* Checks that the creator of a file may overwrite a file that another host has created under the
+ * same name. The kernel believed that the file was new and checked no permissions on it. */
 static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
                              const QfsRequest *request) {
   const Followed *followed = request->user_data;

@@ -1,11 +1,14 @@
-/* retry.h - requests to a shared store follow the file that they are meant for.
+/* retry.h - retries requests on a multi-host store when their file has moved.
  *
- * Another host may move or remove a file while a request for it is on its way. The request names
- * the file's number, so it changes no other file. It is then sent again, to where the file is now
- * (relocate.h). A removed file is read from its last version, and is kept in the store
- * (QFS_REQUEST_KEEP) when that is not enough. The requester sees only the last answer.
+ * Another host may rename or remove a file while a request for it is outstanding. The request
+ * carries the file's number, so it cannot change a different file. This module resubmits it with
+ * the file's current key (relocate.h). A removed file is read from its last version. If that is
+ * not sufficient, the file is stored under an orphan key (QFS_REQUEST_KEEP).
  *
- * Threading: as named.
+ * Errors: the requester sees only the result of the last attempt. Retries end with QFS_NO_QUORUM
+ * after the engine's timeout.
+ *
+ * Threading: qfs_following_submit takes fs->lock, and qfs_following_keep_locked requires it.
  */
 #pragma once
 
@@ -13,9 +16,11 @@
 
 G_BEGIN_DECLS
 
-/* Submits a request that is meant for the file of `inode`; NULL: for whatever has its key. */
+/* Submits a request that is addressed to the file of `inode`. If `inode` is NULL, the request
+ * applies to whichever file has the request's key. */
 void qfs_following_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request);
-/* Has the store keep a removed file, if it is open and its last version is not enough. */
+/* Asynchronously stores a removed file under an orphan key, if the file is open and its last
+ * version in memory is not sufficient. */
 void qfs_following_keep_locked(QfsFs *fs, QfsInode *inode);
 
 G_END_DECLS

@@ -1,25 +1,33 @@
-/* validity.c - see validity.h. */
+/* validity.c - tracks changed keys, refreshes outdated inodes, and computes the kernel's cache
+ * timeouts on a multi-host store. */
 #include "fs/multihost/validity.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/path.h"
 
 #include <string.h>
 
-/* Keys with the same hash share a mark. That costs a GET, which the engine mostly knows. */
+/* Number of change marks. Keys with the same hash share a mark. A collision only costs a GET,
+ * which the engine can usually serve from its cache. */
 #define MARKS 65536
-/* The kernel counts a timeout from when the caller runs again, which may be so much later. */
+/* Safety margin for cache timeouts. The kernel starts a timeout only when the caller runs again,
+ * which may be this much later than the reply. */
 #define TIMEOUT_SLACK_US 250000
-/* K4: the kernel keeps a name for at most so long, which bounds the wait of a path walk. */
+/* Maximum time for which the kernel may cache a directory entry. It also limits how long a path
+ * walk waits for a stale entry to disappear. */
 #define ENTRY_MAX_US G_USEC_PER_SEC
-/* After such a wait it keeps no names of that directory for so long. */
+/* After a stale entry had to be dropped from a directory, the kernel may not cache that
+ * directory's entries for this long. */
 #define RESTLESS_US (10 * G_USEC_PER_SEC)
-/* .quorumfs is reached through the root, also when the store does not answer for so long. */
+/* Maximum time to wait for the root's record. After that the cached attributes are used, so that
+ * .quorumfs stays reachable when the store does not respond. */
 #define ROOT_WAIT_US G_USEC_PER_SEC
 
-/* --- marks --- */
+/* --- Change marks --- */
 
 struct QfsMarks {
-  guint64 of_all, of_key[MARKS]; /* fs->generation after the last change */
+  /* Values of fs->generation after the last change of all keys, and of the keys in each hash
+   * slot. */
+  guint64 of_all, of_key[MARKS];
 };
 
 QfsMarks *qfs_marks_new(void) {
@@ -37,14 +45,15 @@ gboolean qfs_coherence_is_marked_locked(const QfsFs *fs, const char *key, guint6
   return MAX(fs->marks->of_all, fs->marks->of_key[qfs_key_hash(key) % MARKS]) > generation;
 }
 
-/* --- K1 --- */
+/* --- Refreshing an inode before a call uses it --- */
 
 static gboolean is_stored(const QfsInode *inode) {
   return !inode->control && !inode->pending && inode->key != NULL;
 }
 
-/* How long the record stays current; negative: it is not. A change by this host counts from its
- * submission, as other hosts may show it before its answer is here. */
+/* Returns how many microseconds the cached record remains current, or a negative value if it is
+ * not current. A change by this host invalidates the record as soon as it is submitted, because
+ * other hosts may show the change before its result arrives here. */
 static gint64 current_us_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us) {
   if (!is_stored(inode) || inode->mutations > 0 || inode->blocked > 0 ||
       qfs_coherence_is_marked_locked(fs, inode->key, inode->shared.asked))
@@ -59,13 +68,16 @@ gboolean qfs_coherence_is_current_locked(QfsFs *fs, const QfsInode *inode, gint6
   return is_stored(inode) ? current_us_locked(fs, inode, since_us) >= 0 : !inode->shared.is_unseen;
 }
 
-/* Counted by g_atomic_rc_box: the request has it, and the root's timer. */
+/* A GET that refreshes an inode. The struct is a g_atomic_rc_box, referenced by the request and,
+ * for the root directory, by a timer. */
 typedef struct {
   QfsFs *fs;
   QfsInode *inode;
   guint64 generation;
-  gboolean is_of_former; /* it only waits until the key's present version may be shown */
-  QfsCall *call;         /* fs->lock; NULL: it has gone on */
+  /* TRUE for a detached inode. The GET then only waits until the key's current version may be
+   * shown. */
+  gboolean is_of_former;
+  QfsCall *call; /* The waiting call, or NULL once it has been resumed; protected by fs->lock. */
 } Refresh;
 
 static void refreshed(QfsRequest *request, gpointer user_data) {
@@ -100,7 +112,8 @@ static void root_wait_due(gpointer data) {
   g_atomic_rc_box_release(refresh);
 }
 
-/* FALSE: the inode is current. TRUE: the call runs when it is. */
+/* Returns FALSE if the call's inode is current. Otherwise starts a refresh, after which the call
+ * runs, and returns TRUE. */
 static gboolean refresh_first(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -130,7 +143,7 @@ void qfs_coherence_run(QfsCall *call) {
     qfs_call_run(call);
 }
 
-/* --- what the kernel may keep --- */
+/* --- The kernel's cache timeouts --- */
 
 static gint64 cacheable_us_locked(QfsFs *fs, const QfsInode *inode) {
   if (inode->dropping > 0 || g_get_monotonic_time() < inode->contended_until_us)
@@ -151,7 +164,9 @@ double qfs_coherence_attr_timeout_locked(QfsFs *fs, QfsInode *inode) {
   return grant(timeout_us, &inode->shared.attr_until_us);
 }
 
-/* A name that the kernel keeps is costly to remove. So it keeps only those that hot gets need. */
+/* Removing a cached directory entry from the kernel is expensive. The kernel may therefore cache
+ * only the entries that frequent reads need: those of directories and of files with cached
+ * pages. */
 double qfs_coherence_entry_timeout_locked(const QfsCall *call) {
   QfsInode *inode = call->inode;
   if (call->dir == NULL || g_get_monotonic_time() < call->dir->shared.restless_until_us ||
@@ -168,9 +183,10 @@ gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode) {
          cacheable_us_locked(fs, inode) > 0;
 }
 
-/* --- what the kernel is to forget --- */
+/* --- Invalidating the kernel's caches --- */
 
-/* With the name the kernel keeps the access list, which goes with the attributes. */
+/* The attributes must also be invalidated while only the directory entry is cached, because the
+ * kernel keeps the ACL with the entry and drops it with the attributes. */
 GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *voids) {
   if (inode == NULL ||
       g_get_monotonic_time() >= MAX(inode->shared.attr_until_us, inode->shared.entry_until_us))
@@ -184,11 +200,13 @@ void qfs_coherence_void(QfsFs *fs, GSList *voids) {
   g_slist_free(voids);
 }
 
-/* K4. Counted by g_atomic_rc_box: the notification has it, and the timer. The timer is needed
- * because a caller that waits may hold the directory's lock. */
+/* A stale directory entry that path walks through `dir` must wait for. The wait ends when the
+ * entry has been dropped or has expired. Expiry is needed because a waiting caller may hold the
+ * directory lock that the drop requires. The struct is a g_atomic_rc_box, referenced by the
+ * notification and by the timer. */
 typedef struct {
   QfsFs *fs;
-  QfsInode *dir; /* fs->lock; NULL: the name is gone */
+  QfsInode *dir; /* The entry's directory, or NULL once the entry is gone; protected by fs->lock. */
 } StaleEntry;
 
 static void entry_gone(gpointer data) {
@@ -225,7 +243,8 @@ void qfs_coherence_before_change(const QfsCall *call, const char *key, const cha
   const QfsInode *const inodes[] = {call->inode, call->target};
   GSList *voids = NULL;
   g_mutex_lock(&fs->lock);
-  /* A renamed entry takes its timeout along, perhaps into a directory without a lease. */
+  /* Expire the directory entries too. A renamed entry keeps its timeout, and might move into a
+   * directory for which this host has no read lease. */
   for (guint i = 0; i < G_N_ELEMENTS(inodes); i++) {
     voids = qfs_coherence_forget_attr_locked(inodes[i], voids);
     voids = qfs_coherence_forget_entry_locked(fs, inodes[i], key, TRUE, voids);

@@ -1,23 +1,31 @@
-/* validity.h - what this mount and its kernel may answer from memory when the store is shared.
+/* validity.h - decides what the daemon and the kernel may serve from their caches on a
+ * multi-host store.
  *
- * Other hosts change the store, too (cluster/multihost.h). The listener (invalidate.h) marks the keys
- * that they change. An inode whose key was marked after its record was asked for is outdated.
+ * Other hosts also change the store (cluster/multihost.h). The change listener (invalidate.h)
+ * marks each key that they change. An inode is outdated if its key was marked after its record
+ * was requested.
  *
  * Invariants
- *   K1. A call that shows something of a file begins with qfs_coherence_run. After that the inode's
- *       record is at least as new as the system call, whatever is marked later.
- *   K2. The kernel keeps attributes and names no longer than the engine allows. It keeps no absent
- *       name.
- *   K3. Only an answer to GETATTR lets the kernel keep attributes. Voiding them waits for nothing,
- *       and voids such an answer on its way, too.
- *   K4. Dropping a name needs the kernel's lock of the directory, so no change waits for that. The
- *       directory's attributes are voided instead. Each path walk then asks for them, and waits
- *       until the name is dropped or has expired.
- *   K5. read(2) and write(2) bypass the page cache. The exception is a reader of a short value that
- *       is under a read lease and has not changed lately.
+ *   K1. Every call that reports a file's data or attributes begins with qfs_coherence_run. The
+ *       inode's record is then at least as new as the start of the system call, even if the key
+ *       is marked later.
+ *   K2. The kernel caches attributes and directory entries no longer than the engine allows. It
+ *       never caches a negative entry.
+ *   K3. Only a reply to GETATTR allows the kernel to cache attributes. Invalidating them never
+ *       blocks, and also covers a GETATTR reply that is in transit.
+ *   K4. Dropping a directory entry requires the kernel's directory lock, so a change never waits
+ *       for the drop. The directory's attributes are invalidated instead. Every path walk must
+ *       then request them, and that request waits until the entry has been dropped or has
+ *       expired.
+ *   K5. read(2) and write(2) bypass the page cache. The exception is a reader of an inline value
+ *       that is covered by a read lease and has not changed recently.
  *
- * Only qfs_coherence_run may be called for a store that is not shared.
- * Threading: fs->lock, as named.
+ * Only qfs_coherence_run may be called for a store that is not a multi-host store.
+ *
+ * Threading: functions whose names end in _locked require fs->lock. The others must be called
+ * without it.
+ *
+ * Errors: only qfs_coherence_run can fail, in which case it replies to the call with the error.
  */
 #pragma once
 
@@ -25,32 +33,39 @@
 
 G_BEGIN_DECLS
 
-QfsMarks *qfs_marks_new(void); /* free with g_free */
-/* `key` has changed, or may have; NULL: every key. Raises fs->generation. */
+QfsMarks *qfs_marks_new(void); /* Creates the table of change marks; free it with g_free. */
+/* Marks `key` as possibly changed, or every key if `key` is NULL. Increments fs->generation. */
 void qfs_coherence_mark_locked(QfsFs *fs, const char *key);
-/* Was `key` marked since fs->generation was `generation`? Now and then TRUE though it was not. */
+/* Returns TRUE if `key` has been marked as changed since fs->generation had the value
+ * `generation`. Hash collisions cause occasional false positives. */
 gboolean qfs_coherence_is_marked_locked(const QfsFs *fs, const char *key, guint64 generation);
 
-/* May a system call that began at `since_us` be answered from the inode's record? */
+/* Returns TRUE if the inode's cached record is recent enough for a system call that began at
+ * `since_us`. */
 gboolean qfs_coherence_is_current_locked(QfsFs *fs, const QfsInode *inode, gint64 since_us);
-/* K1: runs the call when call->inode is current, or answers it with the engine's error. */
+/* Runs the call once the record of call->inode is current, fetching the record first if
+ * necessary. If the fetch fails, replies to the call with the engine's error. */
 void qfs_coherence_run(QfsCall *call);
 
-/* K2, in seconds: for the answer to GETATTR, and for that to LOOKUP. */
+/* These functions return how many seconds the kernel may cache the attributes in a GETATTR reply
+ * and the directory entry in a LOOKUP reply. */
 double qfs_coherence_attr_timeout_locked(QfsFs *fs, QfsInode *inode);
 double qfs_coherence_entry_timeout_locked(const QfsCall *call);
-/* K5: may a reader that opens the file now use the page cache? */
+/* Returns TRUE if a reader that opens the file now may use the page cache. */
 gboolean qfs_coherence_may_cache_locked(QfsFs *fs, const QfsInode *inode);
 
-/* K3, K4: the kernel is to forget the attributes of `inode`, or that `key` leads to it. `inode` may
- * be NULL. `gentle`: as in fs/fuse/notify.h. They return `voids` with what qfs_coherence_void gets after
- * unlocking. */
+/* These functions prepare to invalidate the kernel's cached attributes of `inode`, or its
+ * directory entry `key` for that inode. `inode` may be NULL. For `gentle`, see qfs_notify_entry.
+ * Both return `voids` with the affected node IDs added; pass that list to qfs_coherence_void
+ * after releasing fs->lock. */
 GSList *qfs_coherence_forget_attr_locked(const QfsInode *inode, GSList *voids);
 GSList *qfs_coherence_forget_entry_locked(QfsFs *fs, const QfsInode *inode, const char *key,
                                           gboolean gentle, GSList *voids);
+/* Invalidates the kernel's cached attributes of each node ID in `voids`, and frees the list. */
 void qfs_coherence_void(QfsFs *fs, GSList *voids);
-/* The call is about to change call->inode, and takes the names `key` and `key2` (NULL: none) away.
- * Other hosts may show that before this one has the answer. Takes the lock. */
+/* Invalidates the kernel's caches before a call changes call->inode and removes the names `key`
+ * and `key2`, either of which may be NULL. This must happen first because other hosts may show
+ * the change before this host receives the result. Takes fs->lock. */
 void qfs_coherence_before_change(const QfsCall *call, const char *key, const char *key2);
 
 G_END_DECLS

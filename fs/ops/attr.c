@@ -1,8 +1,9 @@
-/* attr.c - what is there: lookup, forget, attributes, symlink targets, statfs.
+/* attr.c - the FUSE operations lookup, forget, getattr, setattr, readlink and statfs.
  *
- * LOOKUP always asks the engine; GETATTR answers from the inode's record while that is known to be
- * current (this daemon is the only writer, so it stays so until something here changes it).
- * On a shared store both answer from the record as far as fs/multihost/validity.h allows.
+ * With the embedded engine, LOOKUP of a stored file always asks the engine. GETATTR uses the
+ * inode's cached record while that is known to be current, which is safe because this daemon is
+ * the only writer. On a multi-host store, both use the cached record as far as
+ * fs/multihost/validity.h allows.
  */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
@@ -19,10 +20,10 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-/* --- lookup --- */
+/* --- LOOKUP --- */
 
-/* Sends an entry, or ENOENT as a cacheable negative one; a lookup that the kernel did not take is
- * undone. */
+/* An entry with node ID 0 is a cacheable negative entry. If the kernel does not accept the
+ * reply, the inode's lookup count is decremented again. */
 void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry) {
   QfsFs *fs = call->fs;
   if (!qfs_call_claim(call)) {
@@ -66,7 +67,8 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     gboolean pending = inode != NULL && inode->pending;
     if (inode != NULL && !pending && !fs->is_shared && inode->mutations == 0 &&
         call->generation == fs->generation)
-      qfs_inode_lose_name_locked(fs, inode, request->key); /* deleted behind the kernel's back */
+      /* The file was deleted without the kernel's involvement. */
+      qfs_inode_lose_name_locked(fs, inode, request->key);
     g_mutex_unlock(&fs->lock);
     if (pending && call->attempts++ < 8)
       qfs_call_run(call);
@@ -130,7 +132,7 @@ static void run_lookup(QfsCall *call) {
   qfs_call_submit(call, request, lookup_done);
 }
 
-/* --- a file of which somebody has a handle (open_by_handle_at(2)), and its directory --- */
+/* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
 
 static void find_by_number(QfsCall *call, guint64 number);
 
@@ -141,7 +143,7 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
                           request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
     return;
   }
-  if (call->flags) { /* ".." */
+  if (call->flags) { /* The lookup is for "..", so continue with the parent directory. */
     call->flags = FALSE;
     find_by_number(call, MAX(qfs_key_dir(request->record->key), QFS_ROOT_NUMBER));
     return;
@@ -192,7 +194,7 @@ static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
   fuse_reply_none(req);
 }
 
-/* --- getattr --- */
+/* --- GETATTR --- */
 
 static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
   if (!qfs_call_claim(call)) {
@@ -203,15 +205,18 @@ static void reply_attr(QfsCall *call, const struct stat *st, double timeout) {
   qfs_call_end(call);
 }
 
-/* Who has opened the file, and is about to read it. */
+/* Returns TRUE if `thread` has just opened this handle for reading with a pinned version, and
+ * has not read from it yet. */
 static gboolean begins_to_read(const QfsHandle *handle, pid_t thread) {
   return handle->kind == QFS_HANDLE_READER && handle->pinned && !handle->has_read &&
          handle->thread == thread && g_get_monotonic_time() < handle->pin_until_us;
 }
 
-/* Whoever maps a file asks for its size before, and the kernel has that of the `>` already. A `>`
- * is mostly over in a moment, and then both agree again: who asks by stat(2) or fstat(2) waits for
- * that. Not lseek(2), which names the handle (`fi`): the kernel has locked the file meanwhile. */
+/* Parks a GETATTR briefly while another process is rewriting the file with O_TRUNC, and returns
+ * TRUE if it did. A process asks for a file's size before mapping it, but the kernel's own size
+ * already reflects the truncation. The rewrite usually finishes quickly, after which the two
+ * sizes agree again. A GETATTR from lseek(2), which names a handle, must not wait, because the
+ * kernel holds the file's lock. */
 static gboolean waits_for_truncation_locked(QfsCall *call) {
   if (call->waited || call->has_handle)
     return FALSE;
@@ -227,22 +232,27 @@ static gboolean waits_for_truncation_locked(QfsCall *call) {
   return FALSE;
 }
 
-/* A `>` that writes nothing for a while has emptied the file. */
+/* Returns TRUE if the handle was opened with O_TRUNC and has written nothing for QFS_ACTIVE_US.
+ * The file then counts as empty. */
 static gboolean has_emptied(const QfsHandle *handle) {
   return handle->replacing && handle->truncates &&
          g_get_monotonic_time() - handle->active_us >= QFS_ACTIVE_US;
 }
 
-/* tar, cp and rsync ask for the size first. So beside a `>` that is about to write stat(2) tells
- * the value before, and who has just opened the file is told the version that he is going to read.
- * TRUE: `st` is for who asked alone, and the kernel keeps its own size (fs/file/page_cache.h). */
+/* Adjusts `st` to show a complete version while the file is being rewritten, because tar, cp and
+ * rsync ask for the size before they read. While an O_TRUNC writer has not written yet, stat(2)
+ * shows the previous value. A thread that has just opened the file sees the version that it will
+ * read. Returns TRUE if `st` was changed, in which case the kernel must not cache it
+ * (fs/file/page_cache.h). */
 static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct stat *st) {
   QfsRecord *shown = inode->record;
   const QfsHandle *reader = NULL;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
     if (has_emptied(handle) || (handle->truncates && qfs_thread_is_beside(handle->thread, thread)))
-      return FALSE; /* who empties the file sees that */
+      /* The file appears empty to the truncating process, and to all processes once the writer
+       * has been inactive for a while. */
+      return FALSE;
     if (begins_to_read(handle, thread))
       reader = handle;
   }
@@ -255,7 +265,8 @@ static gboolean shows_other_locked(const QfsInode *inode, pid_t thread, struct s
   return TRUE;
 }
 
-/* Answers GETATTR with the last attributes known; lock held, released. */
+/* Replies to GETATTR with the cached attributes as this caller should see them, or with the
+ * errno value `otherwise` if none are known. Releases fs->lock. */
 static void reply_shown_unlock(QfsCall *call, int otherwise) {
   QfsFs *fs = call->fs;
   struct stat st;
@@ -274,7 +285,8 @@ static void reply_shown_unlock(QfsCall *call, int otherwise) {
     qfs_call_reply_errno(call, otherwise);
 }
 
-/* The last attributes known; lock held, released. */
+/* Replies with the inode's cached attributes, or with the errno value `otherwise` if none are
+ * known. Releases fs->lock. */
 static void reply_known_unlock(QfsCall *call, int otherwise) {
   struct stat st;
   gboolean ok = qfs_inode_attr_locked(call->fs, call->inode, &st);
@@ -304,7 +316,8 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  /* The root's attributes do not depend on a node being up. */
+  /* The root's attributes are reported even if the request failed, so that they do not depend on
+   * any node being available. */
   if (request->status == QFS_OK || request->status == QFS_NOT_FOUND || inode == fs->root) {
     reply_shown_unlock(call, ENOENT);
     return;
@@ -349,7 +362,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
       inode->known >= QFS_KNOWN_ATTRS &&
       (timeout = qfs_inode_attr_timeout_locked(fs, inode)) != 0 &&
       qfs_inode_attr_locked(fs, inode, &st)) {
-    /* the usual case, without a call */
+    /* Fast path: reply from the cached record without allocating a QfsCall. */
     qfs_inode_unref_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
     fuse_reply_attr(req, &st, timeout);
@@ -367,7 +380,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
     qfs_coherence_run(call);
 }
 
-/* --- setattr --- */
+/* --- SETATTR --- */
 
 #define TICK_NS 1000000
 
@@ -381,7 +394,8 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK) {
     if ((request->mask & QFS_ATTR_MTIME) && inode->times_ns <= request->attr.ctime_ns)
-      inode->times_ns = 0; /* a directory's remembered times give way */
+      /* An explicitly set mtime overrides the directory times held in memory. */
+      inode->times_ns = 0;
     if (request->mask & QFS_ATTR_ATIME)
       inode->atime_ns = 0;
     if (request->mask & QFS_ATTR_SIZE)
@@ -415,8 +429,10 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
   run_setattr(call);
 }
 
-/* The kernel leaves set-id bits to the daemon (fs/fuse/transport.h), which makes a chmod of them. A SETATTR
- * that sets nothing comes before a write, or is a chown(-1, -1), which anybody may call. */
+/* Adds a mode change that clears the set-id bits, which the kernel leaves to the daemon
+ * (fs/fuse/transport.h). A SETATTR that sets nothing either precedes a write or comes from
+ * chown(-1, -1). Any user may call the latter, so such a request clears the bits only if the
+ * caller is root or the owner, or if the file is open for writing. */
 static void drop_setid_locked(QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (!call->drops_setid || inode->record == NULL)
@@ -431,8 +447,8 @@ static void drop_setid_locked(QfsCall *call) {
   call->attr.mode = attr->mode & 07777 & ~bits;
 }
 
-/* A change of the mode builds on the record, for its access list and its set-id bits. Lock held;
- * TRUE: released. */
+/* Fetches the current record before a mode change, which depends on the file's ACL and set-id
+ * bits. Returns TRUE if fs->lock was released and the call will run again. */
 static gboolean get_record_first_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (((call->mask & QFS_ATTR_MODE) == 0 && !call->drops_setid) || !inode->named ||
@@ -444,8 +460,8 @@ static gboolean get_record_first_unlock(QfsCall *call) {
   return TRUE;
 }
 
-/* The extended attributes when `call` is a chmod of a file with an access list; else NULL: they
- * stay. */
+/* Returns the updated extended attributes if `call` is a chmod of a file with an ACL. Returns
+ * NULL if the extended attributes do not change. */
 static GBytes *acl_after_locked(const QfsCall *call) {
   const QfsRecord *record = call->inode->record;
   return (call->mask & QFS_ATTR_MODE) && record != NULL
@@ -453,8 +469,9 @@ static GBytes *acl_after_locked(const QfsCall *call) {
              : NULL;
 }
 
-/* The size is that of an emptied file. And who empties a file and gives it a time, as cp -p does,
- * is to find that time afterwards. */
+/* Returns TRUE if a deferred truncation must be stored before this SETATTR. A size change must
+ * apply to the emptied file. A process that truncates a file and then sets its mtime, as cp -p
+ * does, must not have that mtime overwritten later. */
 static gboolean comes_after_truncation_locked(const QfsCall *call) {
   const GList *l = call->inode->handles.head;
   for (; l != NULL && (call->mask & (QFS_ATTR_SIZE | QFS_ATTR_MTIME)) == QFS_ATTR_MTIME;
@@ -466,8 +483,9 @@ static gboolean comes_after_truncation_locked(const QfsCall *call) {
   return (call->mask & QFS_ATTR_SIZE) != 0;
 }
 
-/* tar gives each file that it writes the owner that it has. Such a chown changes the ctime alone, and not even that
- * within one tick of the last change: other filesystems' clocks tick, too. */
+/* Returns TRUE if a chown can be skipped because it sets the existing owner and group within
+ * TICK_NS of the file's last change. tar does this for every file that it extracts. Such a chown
+ * would change only the ctime, and other filesystems also have a limited clock resolution. */
 static gboolean changes_nothing_locked(const QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) || call->fs->is_shared ||
@@ -516,7 +534,8 @@ static void run_setattr(QfsCall *call) {
   if (call->mask & QFS_ATTR_SIZE)
     qfs_pages_cut_begins_locked(call, call->attr.size);
   if ((call->mask & QFS_ATTR_SIZE) && fs->is_shared && call->uid != 0)
-    request->flags |= QFS_SETATTR_DROP_SETID; /* the kernel may not know that there are some */
+    /* The kernel may not know about set-id bits that another host has set. */
+    request->flags |= QFS_SETATTR_DROP_SETID;
   if (call->mask & QFS_ATTR_MODE)
     qfs_inode_guard_xattrs_locked(fs, inode, request);
   call->blocks = request->data != NULL;
@@ -527,7 +546,8 @@ static void run_setattr(QfsCall *call) {
   qfs_call_submit_mutation_unlock(call, inode, request, setattr_done);
 }
 
-/* Records hold the years 1677 to 2262; what is beyond becomes the nearest that they can. */
+/* Converts a time to nanoseconds, clamped to the range that a record can hold (the years 1677 to
+ * 2262). */
 static gint64 to_ns(struct timespec time) {
   static const gint64 max_s = G_MAXINT64 / G_GINT64_CONSTANT(1000000000);
   if (time.tv_sec >= max_s || time.tv_sec < -max_s)
@@ -582,7 +602,8 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
   } else if (call->inode->replica) {
     qfs_call_reply_errno(call, EROFS);
   } else if (call->inode->control) {
-    /* `echo down > state` truncates first; nothing else can be changed. */
+    /* Accept and ignore size and time changes on a control file, because `echo down > state`
+     * truncates it first. All other changes are refused. */
     if ((to_set & ~(FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_MTIME_NOW | FUSE_SET_ATTR_ATIME_NOW |
                     FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_CTIME)) != 0) {
       qfs_call_reply_errno(call, EPERM);
@@ -598,7 +619,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
   }
 }
 
-/* --- readlink --- */
+/* --- READLINK --- */
 
 static void reply_target(QfsCall *call, const QfsRecord *record) {
   gsize len;
@@ -637,7 +658,8 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
   qfs_atime_note_locked(fs, inode, 0);
   if (inode->record != NULL &&
       (inode->known != QFS_KNOWN_NOTHING || inode->key == NULL || inode->replica))
-    record = qfs_record_ref(inode->record); /* a listing's symlink has its target */
+    /* Even a symlink record from a listing includes the target. */
+    record = qfs_record_ref(inode->record);
   else if (inode->key != NULL)
     request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   g_mutex_unlock(&fs->lock);
@@ -650,14 +672,16 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
   qfs_record_unref(record);
 }
 
-/* --- statfs --- */
+/* --- STATFS --- */
 
 #define ETCD_QUOTA_DEFAULT (G_GUINT64_CONSTANT(2) << 30)
-#define ETCD_FILE_BYTES 1024                       /* about what a small file takes there */
-#define BUCKET_BYTES (G_GUINT64_CONSTANT(1) << 50) /* an object store tells no size */
+#define ETCD_FILE_BYTES 1024 /* Approximate space that a small file takes in etcd. */
+/* Capacity reported for an object store, which has no known size. */
+#define BUCKET_BYTES (G_GUINT64_CONSTANT(1) << 50)
 
-/* A disk that nodes share counts once. What is left holds every value K times. What is kept for
- * root is neither used nor available, as on the disk itself. */
+/* Computes the capacity of a store with the embedded engine. A disk that several nodes share is
+ * counted once, and the totals are divided by the number of replicas. Space reserved for root
+ * counts as neither used nor available, as on the underlying disk. */
 static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
   guint64 total = 0, available = 0, reserved = 0, records = 0;
   for (guint i = 0; i < status->nodes; i++) {
@@ -673,19 +697,22 @@ static void sum_disks(const QfsEngineStatus *status, struct statvfs *st) {
     reserved += stats->disk_reserved;
   }
   guint replicas = MAX(status->replicas, 1);
-  /* Automatic moments give way when their room is needed. */
+  /* Space used by automatic snapshots counts as available, because they are removed when the
+   * space is needed. */
   available = MIN(available + status->history_room * replicas, total - MIN(total, reserved));
   st->f_bsize = st->f_frsize = 4096;
   st->f_blocks = MAX(total / replicas / st->f_frsize, 1);
   st->f_bavail = available / replicas / st->f_frsize;
   st->f_bfree = (available + reserved) / replicas / st->f_frsize;
-  /* Values are rows, not files: what bounds their number is space. */
+  /* Values are database rows and use no inodes on the disk, so only free space limits their
+   * number. */
   st->f_ffree = st->f_favail = MAX(st->f_bavail, 1);
   st->f_files = st->f_ffree + records + 1;
   st->f_namemax = QFS_NAME_MAX;
 }
 
-/* etcd's quota bounds the number of files, and without an object store their bytes, too. */
+/* Computes the capacity of a multi-host store. The etcd quota limits the number of files, and
+ * also their total size if there is no object store. */
 static void sum_shared(const QfsSharedStatus *status, gboolean has_bucket, struct statvfs *st) {
   const guint64 quota = status->quota_bytes != 0 ? status->quota_bytes : ETCD_QUOTA_DEFAULT;
   const guint64 left = status->is_full ? 0 : quota - MIN(quota, status->db_used_bytes);
@@ -698,14 +725,15 @@ static void sum_shared(const QfsSharedStatus *status, gboolean has_bucket, struc
   st->f_namemax = QFS_NAME_MAX;
 }
 
-/* With -o size= the store is as large as that, unless the disks are smaller. */
+/* Limits the reported capacity to the value of the mount option size=, unless the disks are
+ * smaller. */
 static void apply_limit(guint64 size_max, guint64 used, struct statvfs *st) {
   if (size_max == 0)
     return;
   const guint64 left = (size_max - MIN(size_max, used)) / st->f_frsize;
   if (size_max / st->f_frsize < st->f_blocks) {
     st->f_blocks = MAX(size_max / st->f_frsize, 1);
-    st->f_bfree = left; /* what others use of the disks is not used of the store */
+    st->f_bfree = left; /* Other data on the same disks does not count against the store's limit. */
   }
   st->f_bavail = MIN(st->f_bavail, left);
 }

@@ -1,4 +1,5 @@
-/* control.c - see control.h. */
+/* control.c - the FUSE operations lookup, open, read, write and poll for the files below
+ * .quorumfs. */
 #include "fs/ops/control.h"
 #include "fs/fuse/notify.h"
 #include "fs/history/history.h"
@@ -46,12 +47,13 @@ void qfs_control_lookup(QfsCall *call) {
   }
   g_free(key);
   if (mode == 0)
-    qfs_call_reply_errno(call, ENOENT); /* not cacheable */
+    qfs_call_reply_errno(call, ENOENT); /* Unlike a negative entry, this error is not cached. */
   else
     qfs_reply_entry(call, &entry);
 }
 
-/* The caller's supplementary groups, which only /proc tells. FALSE: it does not. */
+/* Reads the caller's supplementary groups from /proc into `caller`. Returns FALSE if they cannot
+ * be determined. */
 static gboolean find_groups(const QfsCall *call, QfsCaller *caller) {
   int count = fuse_req_getgroups(call->req, 0, NULL);
   while (count > 0) {
@@ -107,7 +109,7 @@ void qfs_control_read_call(QfsCall *call) {
     qfs_control_read_now(call);
 }
 
-/* Files other than control files are always ready, as everywhere. */
+/* A file that is not a control file is always ready, as on other filesystems. */
 void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle, struct fuse_pollhandle *ph) {
   unsigned ready = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
   if (handle->kind != QFS_HANDLE_CONTROL && ph != NULL)

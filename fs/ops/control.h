@@ -1,48 +1,68 @@
-/* control.h - .quorumfs and what is below it, as inodes: never cached, never from a node.
- * The names and contents are control.h's. */
+/* control.h - FUSE operations on .quorumfs and the files below it.
+ *
+ * fs/control/control.h defines the names and contents of these files. The kernel never caches
+ * them, and they are not stored as keys.
+ *
+ * Threading: these functions are called without fs->lock.
+ *
+ * Errors: a function that takes a QfsCall replies to it, immediately or later, with the result
+ * or an errno value, unless its comment says otherwise.
+ */
 #pragma once
 
 #include "fs/file/handle.h"
 
 G_BEGIN_DECLS
 
-/* Is `name` in `dir` (".quorumfs" in the root included) the control tree's? */
+/* Returns TRUE if `name` in `dir` is .quorumfs itself or is below it. */
 gboolean qfs_control_owns_child(const QfsInode *dir, const char *name);
-/* The path of a control inode relative to .quorumfs; borrowed. Its key never changes. */
+/* Returns the path of a control inode relative to .quorumfs. The string is borrowed from the
+ * inode's key, which never changes. */
 const char *qfs_control_path(const QfsInode *inode);
 
-/* replica_keys.c: below nodes/I/keys. */
+/* Returns TRUE if the inode is .quorumfs/nodes/I/keys or is below it, and stores the node's
+ * number and the remaining path. This function and the next three are in replica_keys.c. */
 gboolean qfs_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node, const char **out_key);
-void qfs_keys_lookup(QfsCall *call, const char *key); /* the inode's key, below .quorumfs */
-void qfs_keys_getattr(QfsCall *call);                 /* call->inode, which is a replica's */
-/* The children of `dir` behind `after`, at most `limit`; 0 or an errno. */
+/* Serves a LOOKUP in one node's replica. `key` is the new inode's key, which begins with
+ * .quorumfs. */
+void qfs_keys_lookup(QfsCall *call, const char *key);
+/* Serves a GETATTR for call->inode, which shows a record of one node's replica. */
+void qfs_keys_getattr(QfsCall *call);
+/* Lists at most `limit` children of the replica directory `dir` whose names sort after `after`.
+ * Returns 0 or an errno value. */
 int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
                   GPtrArray **out_entries, gboolean *out_more);
 
-/* rpc.c: call->handle, size, offset. FALSE: the read changes nothing. */
+/* Serves a read of the rpc file that executes a put or delete (rpc.c), using call->handle,
+ * call->size and call->offset. Returns FALSE without replying if the read changes nothing. */
 gboolean qfs_rpc_read_call(QfsCall *call);
-/* The same for any read that changes `key`, which is taken over. */
+/* Serves any read of a control file that changes `key`. Takes ownership of `key`. */
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
-/* fits QfsControlChanged */
+/* Updates the inodes and the kernel's caches after `request` (which may be NULL) has changed
+ * `key`. The signature matches QfsControlChanged. */
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs);
 
-/* copy.c. FALSE: it is no request of `quorumfs copy`, and was not answered. */
+/* These functions serve the reads and ioctls of `quorumfs copy` (copy.c). They return FALSE
+ * without replying if the request does not come from that command. */
 gboolean qfs_copy_read_call(QfsCall *call);
 gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command, const void *in,
                         gsize in_len);
 
-void qfs_control_lookup(QfsCall *call);    /* call->dir, call->name */
-void qfs_control_open_call(QfsCall *call); /* call->inode, call->fi */
-void qfs_control_read_call(QfsCall *call); /* call->handle, size, offset */
-void qfs_control_read_now(QfsCall *call);  /* the same, when the mount has nothing to prepare */
+void qfs_control_lookup(QfsCall *call);    /* Serves a LOOKUP of call->name in call->dir. */
+void qfs_control_open_call(QfsCall *call); /* Serves an OPEN of call->inode with call->fi. */
+/* Serves a READ of call->size bytes at call->offset from call->handle. */
+void qfs_control_read_call(QfsCall *call);
+/* Like qfs_control_read_call, but skips the preparation that rpc and copy requests need. */
+void qfs_control_read_now(QfsCall *call);
 void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle,
-                           struct fuse_pollhandle *ph); /* any handle; takes `ph` over */
-void qfs_control_write_call(QfsCall *call);             /* call->handle, data, offset */
+                           struct fuse_pollhandle *ph); /* Serves POLL on any handle; owns `ph`. */
+/* Serves a WRITE of call->data at call->offset to call->handle. */
+void qfs_control_write_call(QfsCall *call);
 
-/* attr.c; sends the entry and ends the call. */
+/* Replies with a directory entry and ends the call. Implemented in attr.c. */
 void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry);
-/* read_write.c; answers OPEN with a registered handle, which is closed again if the kernel did not
- * take it. */
+/* Replies to an OPEN with `handle` and ends the call. Closes the handle if the kernel does not
+ * accept the reply. Implemented in open.c. */
 void qfs_reply_open(QfsCall *call, QfsHandle *handle);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* copy.c - what the mount does before a request of `quorumfs copy` (fs/control/copy.h). */
+/* copy.c - prepares the mount for the requests of `quorumfs copy` (fs/control/copy.h). */
 #include "fs/control/copy.h"
 #include "fs/ops/control.h"
 
@@ -12,8 +12,9 @@ static QfsInode *find_storing_locked(QfsFs *fs) {
   return NULL;
 }
 
-/* Times of directories are in memory for up to a second, and a copy sees stored records only. They
- * are stored in two rounds: the first skips a directory whose earlier times are on their way. */
+/* Stores all pending directory times before a copy begins. Those times stay in memory for up to
+ * a second, and a copy sees only stored records. Two rounds are needed, because the first skips
+ * any directory whose earlier times are still being stored. */
 static void run_begin(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);

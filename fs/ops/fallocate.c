@@ -1,8 +1,8 @@
-/* fallocate.c - the space of a file: fallocate, and where its holes are.
+/* fallocate.c - the FUSE operations fallocate and lseek (SEEK_DATA and SEEK_HOLE).
  *
- * Nothing is reserved: a file takes what its bytes take. Zeros and holes are made by one put as
- * long as the range is no longer than PIECE; a longer one is several, which skip what is a hole
- * already.
+ * Space is never reserved; a file occupies only the space of its data. A range of up to PIECE
+ * bytes is zeroed or punched out by one engine request. A longer range takes several requests,
+ * which skip existing holes.
  */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
@@ -13,11 +13,13 @@
 #include <linux/falloc.h>
 #include <unistd.h>
 
-/* Some thousand rows of chunks that become empty. */
+/* Maximum number of bytes zeroed by one engine request. This corresponds to a few thousand chunk
+ * rows. */
 #define PIECE (G_GUINT64_CONSTANT(256) << 20)
 #define ATTEMPTS_MAX 16
 
-/* The engine's answer makes the record current. Lock held; TRUE: released, and `then` follows. */
+/* Fetches the inode's record unless it is already current and complete. Returns TRUE if fs->lock
+ * was released; `then` receives the result. */
 static gboolean get_first_unlock(QfsCall *call, QfsCallDone then) {
   QfsInode *inode = call->inode;
   if (inode->key == NULL || inode->pending || inode->known == QFS_KNOWN_ALL ||
@@ -42,7 +44,7 @@ static void record_got(QfsCall *call, QfsRequest *request) {
   qfs_call_run(call);
 }
 
-/* --- SEEK_DATA, SEEK_HOLE --- */
+/* --- SEEK_DATA and SEEK_HOLE --- */
 
 static void reply_seek(QfsCall *call, guint64 offset, guint64 size) {
   if (call->offset >= size || (call->flags == SEEK_DATA && offset >= size)) {
@@ -55,7 +57,8 @@ static void reply_seek(QfsCall *call, guint64 offset, guint64 size) {
   }
 }
 
-/* Changed in place meanwhile: look at the newest. TRUE: it is being looked at. */
+/* Runs the call again with the newest version if the file was changed in place during the
+ * request. Returns TRUE in that case. */
 static gboolean again_if_stale(QfsCall *call, const QfsRequest *request) {
   if (request->status != QFS_STALE || call->attempts >= ATTEMPTS_MAX)
     return FALSE;
@@ -81,9 +84,9 @@ static void seek_on(gpointer data) {
   qfs_call_run(data);
 }
 
-/* What was stored through a shared mapping is known to the kernel alone until its pages are written
- * back, which dropping them does; the kernel does not do it before it asks for holes. Lock held;
- * TRUE: released, and it runs again. */
+/* Drops the file's cached pages before a search for holes, if the file may have a writable
+ * shared mapping. Dropping forces the kernel to write back modified pages, which it does not do
+ * by itself before LSEEK. Returns TRUE if fs->lock was released and the call will run again. */
 static gboolean write_back_first_unlock(QfsCall *call) {
   gboolean mappable = FALSE;
   for (const GList *at = call->inode->handles.head; at != NULL && !mappable; at = at->next)
@@ -129,8 +132,11 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
     qfs_coherence_run(call);
 }
 
-/* --- fallocate: [offset, offset + size) is what is left to do; `mask`: the flags of the WRITE
- * --- */
+/* --- FALLOCATE ---
+ *
+ * In this section, call->offset and call->size describe the range that remains to be processed,
+ * and call->mask holds the flags for the WRITE requests.
+ */
 
 static void write_piece_unlock(QfsCall *call, guint64 length, guint flags);
 
@@ -141,7 +147,8 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&fs->lock);
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK)
-    pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL); /* always seen */
+    /* All readers see the change, even those with a pinned version. */
+    pins = qfs_inode_renew_pins_locked(fs, inode, 0, NULL);
   GSList *woken = qfs_inode_wake_locked(inode);
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);
@@ -159,7 +166,7 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
     qfs_call_run(call);
 }
 
-/* Lock held, released. */
+/* Submits the WRITE for the next `length` bytes of the range. Releases fs->lock. */
 static void write_piece_unlock(QfsCall *call, guint64 length, guint flags) {
   QfsInode *inode = call->inode;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
@@ -173,7 +180,8 @@ static void write_piece_unlock(QfsCall *call, guint64 length, guint flags) {
   qfs_call_submit_mutation_unlock(call, inode, request, piece_done);
 }
 
-/* Holes from here to `to`, or to the end of the value: what is left to do begins there. */
+/* Handles the result of a search for data. Advances the remaining range past the hole, to the
+ * next data or to the end of the range. */
 static void skipped(QfsCall *call, QfsRequest *request) {
   if (again_if_stale(call, request))
     return;
@@ -214,7 +222,8 @@ static void run_fallocate(QfsCall *call) {
   }
   if (get_first_unlock(call, record_got))
     return;
-  if (call->got || inode->record == NULL) { /* at bytes that are to go */
+  /* The range now begins with data that must be zeroed. */
+  if (call->got || inode->record == NULL) {
     call->got = FALSE;
     write_piece_unlock(call, PIECE, call->mask);
     return;
@@ -236,8 +245,9 @@ static void touched(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "fallocate", request->status);
 }
 
-/* Space is not reserved: the time of the last change is all that changes. An emptied or new file
- * has that of its open, and is not stored for this. */
+/* Handles a pure reservation (FALLOC_FL_KEEP_SIZE alone). No space is reserved, so only the
+ * mtime and ctime change. A file with a deferred creation or truncation keeps the time of its
+ * open, and is not stored for this call. */
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_mutex_lock(&call->fs->lock);

@@ -1,9 +1,11 @@
-/* flush.c - close(2) on a shared store.
+/* flush.c - handles close(2) on a multi-host store.
  *
- * RELEASE comes after close(2) has returned, which is too late for other hosts. So FLUSH publishes
- * what the handle owes (`: > f`), and releases locks. But each close(2) of a duplicate sends one,
- * and a shell closes a duplicate before `echo x > f` writes. Publishing then would show an empty
- * file. /proc tells whether the process has another descriptor of this very open.
+ * RELEASE arrives after close(2) has returned, which is too late to make a change visible to
+ * other hosts. FLUSH therefore stores the handle's deferred creation or truncation (as in `: >
+ * f`) and releases locks. However, closing a duplicate descriptor also sends FLUSH, and a shell
+ * closes a duplicate before `echo x > f` writes. Storing the change at that point would expose
+ * an empty file. This module therefore checks in /proc whether the process has another
+ * descriptor for the same open file.
  */
 #include "fs/ops/lock.h"
 
@@ -12,18 +14,20 @@
 
 typedef enum { WRITER_NONE, WRITER_FOUND, WRITER_UNKNOWN } Writer;
 
-/* A duplicate has the file and the flags of the handle, and is at offset 0: nothing was written.
- * Numbers of files are small, so other filesystems have them, too. */
+/* Checks whether one descriptor of `thread` looks like a duplicate of the handle being closed. A
+ * duplicate has the same inode number and flags, and is at offset 0 because nothing has been
+ * written. The device is compared too, because small inode numbers also occur on other
+ * filesystems. */
 static Writer look_at_descriptor(const QfsCall *call, pid_t thread, const char *descriptor,
                                  guint64 number) {
   g_autofree char *path = g_strdup_printf("/proc/%d/fdinfo/%s", (int)thread, descriptor);
   g_autofree char *link = g_strdup_printf("/proc/%d/fd/%s", (int)thread, descriptor);
   g_autofree char *info = NULL;
   if (!g_file_get_contents(path, &info, NULL, NULL))
-    return WRITER_NONE; /* closed meanwhile */
+    return WRITER_NONE; /* The descriptor has been closed meanwhile. */
   const char *flags = strstr(info, "\nflags:"), *ino = strstr(info, "\nino:");
   if (flags == NULL || ino == NULL)
-    return WRITER_UNKNOWN; /* before Linux 5.14 */
+    return WRITER_UNKNOWN; /* Before Linux 5.14, fdinfo has no inode number. */
   const int other_flags = (int)g_ascii_strtoull(strchr(flags, ':') + 1, NULL, 8);
   return g_ascii_strtoull(strchr(ino, ':') + 1, NULL, 10) == number &&
                  ((other_flags ^ call->handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
@@ -45,7 +49,8 @@ static gboolean owes(const QfsHandle *handle) {
   return handle->owes && !handle->failed && !handle->first_write;
 }
 
-/* Where /proc does not tell, the first FLUSH is taken for that of a duplicate. */
+/* Returns TRUE if this FLUSH closes the last descriptor of a handle with a deferred creation or
+ * truncation. If /proc gives no answer, the first FLUSH is assumed to close a duplicate. */
 static gboolean is_to_publish(QfsCall *call) {
   QfsHandle *handle = call->handle;
   g_mutex_lock(&call->fs->lock);
@@ -62,7 +67,7 @@ static gboolean is_to_publish(QfsCall *call) {
 static void run_publish(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
   if (call->failure != QFS_OK)
-    call->handle->failed = TRUE; /* close(2) reports it, so RELEASE must not try again */
+    call->handle->failed = TRUE; /* close(2) reports the failure, so RELEASE must not retry. */
   if (owes(call->handle) && qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_ALL))
     return;
   g_mutex_unlock(&call->fs->lock);

@@ -1,7 +1,8 @@
-/* link.c - link: another name of a file.
+/* link.c - the FUSE operation link, which creates a hard link.
  *
- * The first time the file's inode changes its key (fs/inode/links.h), so nothing may be under way there:
- * what the engine gets afterwards has the new one.
+ * The first link changes the key of the file's inode (fs/inode/links.h). The operation therefore
+ * waits until no other change of the inode is in progress, and all later requests use the new
+ * key.
  */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
@@ -10,10 +11,12 @@
 
 #include <string.h>
 
-/* The inode of the file that has got the name; referenced. Lock held. */
+/* Returns a new reference to the inode of the file that was linked, after recording its new
+ * name. */
 static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
-  if (fs->is_shared) /* fs/multihost/relocate.h */
+  /* On a multi-host store, fs/multihost/relocate.c has already updated the names. */
+  if (fs->is_shared)
     return qfs_inode_ref_locked(call->inode);
   QfsInode *inode =
       call->inode->named
@@ -59,7 +62,9 @@ static void run_link(QfsCall *call) {
   if (error == 0 && (inode->control || qfs_inode_is_dir(inode)))
     error = EPERM;
   else if (error == 0 && !inode->named)
-    error = inode->key == NULL ? ESTALE : ENOENT; /* another file may have its name; unlinked */
+    /* ESTALE makes the kernel look up a detached inode's name again, since another file may have
+     * it. An unlinked open file gets ENOENT. */
+    error = inode->key == NULL ? ESTALE : ENOENT;
   else if (there != NULL && there->pending)
     error = EEXIST;
   if (error != 0) {
@@ -67,7 +72,9 @@ static void run_link(QfsCall *call) {
     qfs_call_reply_errno(call, error);
     return;
   }
-  if (qfs_pages_call_waits_locked(call, inode)) { /* the answer tells how many names there are */
+  /* The reply includes the link count, so it must wait for pending updates of the kernel's
+   * caches. */
+  if (qfs_pages_call_waits_locked(call, inode)) {
     g_mutex_unlock(&fs->lock);
     return;
   }

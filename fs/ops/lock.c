@@ -1,4 +1,4 @@
-/* lock.c - see lock.h. */
+/* lock.c - forwards flock(2) and fcntl(2) locks to the engine of a multi-host store. */
 #include "fs/ops/lock.h"
 #include "fs/file/page_cache.h"
 
@@ -7,14 +7,17 @@
 
 #define LAST_BYTE ((guint64)G_MAXINT64)
 
-/* An element of fs->lock_owners. */
+/* A lock owner that may hold locks on one file. These structs are the elements of
+ * fs->lock_owners. */
 typedef struct {
   guint64 number, owner;
   gboolean is_flock;
-  const QfsHandle *handle; /* through which it locked last; only compared */
+  /* The handle through which the owner last set a lock. The pointer is only compared, never
+   * dereferenced. */
+  const QfsHandle *handle;
 } Owner;
 
-/* --- owners --- */
+/* --- Lock owners --- */
 
 static GList *find_owner_locked(const QfsCall *call) {
   for (GList *l = call->fs->lock_owners.head; l != NULL; l = l->next) {
@@ -42,14 +45,15 @@ static QfsRequest *release_request(const Owner *owner) {
   return request;
 }
 
-/* Returns the request that releases its locks. */
+/* Removes an owner from fs->lock_owners, and returns a request that releases its locks. */
 static QfsRequest *forget_owner_locked(QfsFs *fs, GList *link) {
   g_autofree Owner *owner = link->data;
   g_queue_delete_link(&fs->lock_owners, link);
   return release_request(owner);
 }
 
-/* --- closing: a release takes effect in the end, even if its request fails --- */
+/* --- Releasing locks at close. A release takes effect eventually, even if its request fails.
+ * --- */
 
 static void flushed(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "close", call->failure);
@@ -87,7 +91,7 @@ void qfs_locks_release(QfsFs *fs, const QfsHandle *handle) {
   }
 }
 
-/* --- locking: call->flags are QFS_LOCK_* as the caller wants them --- */
+/* --- Setting and testing locks. call->flags holds the QFS_LOCK_* flags of the caller. --- */
 
 static void tested(QfsCall *call, QfsRequest *request) {
   const QfsLock *other = &request->lock;
@@ -106,7 +110,8 @@ static void tested(QfsCall *call, QfsRequest *request) {
   qfs_call_end(call);
 }
 
-/* A mapping of the file shows what the former holder wrote. */
+/* Replies to a granted lock once stale pages have been dropped, so that a mapping of the file
+ * shows what the previous lock holder wrote. */
 static void run_granted(QfsCall *call) {
   QfsFs *fs = call->fs;
   g_mutex_lock(&fs->lock);
@@ -128,7 +133,8 @@ static void wait_on(QfsCall *call) {
 static void locked(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&call->fs->lock);
   if (request->status != QFS_BUSY && call->lock.mode != QFS_LOCK_NONE)
-    remember_owner_locked(call); /* also if the outcome is unknown */
+    /* The owner may hold the lock even if the request failed with an unknown outcome. */
+    remember_owner_locked(call);
   g_mutex_unlock(&call->fs->lock);
   if (request->status == QFS_OK) {
     call->run = run_granted;
@@ -142,14 +148,16 @@ static void locked(QfsCall *call, QfsRequest *request) {
 
 static void run_lock(QfsCall *call) {
   g_mutex_lock(&call->fs->lock);
-  /* Until a created file is stored, another host may make it with another number. */
+  /* Store a newly created file first. Locks are identified by file number, and until then
+   * another host could create the file with a different number. */
   if (qfs_call_settle_first_unlock(call, call->inode, QFS_PUBLISH_CREATION))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->number = call->inode->st_ino;
   g_mutex_unlock(&call->fs->lock);
   request->lock = call->lock;
-  /* close(2) returns before its RELEASE ends a lock of flock(2): even LOCK_NB waits a moment. */
+  /* Even a flock(2) with LOCK_NB waits briefly, because the previous holder's close(2) returns
+   * before its RELEASE frees the lock. */
   request->flags = call->flags | (call->lock.is_flock ? QFS_LOCK_WAIT : 0);
   qfs_call_submit(call, request, call->flags & QFS_LOCK_TEST ? tested : locked);
 }

@@ -1,9 +1,13 @@
-/* lock.h - flock(2) and fcntl(2) locks of a shared store, which hold for all hosts.
+/* lock.h - flock(2) and fcntl(2) locks that apply across all hosts of a multi-host store.
  *
- * The engine has the locks (QFS_REQUEST_LOCK). The kernel does not release them: it only tells who
- * closes a file. So this mount remembers who may have one. Locks of directories never come here.
+ * The engine manages the locks (QFS_REQUEST_LOCK). The kernel does not release them; it only
+ * reports which owner closes a file. The mount therefore remembers which owners may hold a lock.
+ * The kernel never forwards locks on directories to the daemon.
  *
- * Threading: any thread; they take fs->lock.
+ * Threading: any thread may call these functions, which take fs->lock.
+ *
+ * Errors: a failure to release a lock at close is not reported, because the release takes effect
+ * eventually.
  */
 #pragma once
 
@@ -11,11 +15,13 @@
 
 G_BEGIN_DECLS
 
+/* Adds the lock handlers to the FUSE operation table. */
 void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops);
-/* FLUSH: releases the closing process's fcntl(2) locks on the file. Then answers the call with
- * call->failure. */
+/* Completes a FLUSH. Releases the closing process's fcntl(2) locks on the file, then replies
+ * with the status in call->failure. */
 void qfs_locks_flush(QfsCall *call);
-/* RELEASE: releases what is left of the locks that were set through `handle`. */
+/* Asynchronously releases all remaining locks that were set through `handle`. Called for
+ * RELEASE. */
 void qfs_locks_release(QfsFs *fs, const QfsHandle *handle);
 
 G_END_DECLS

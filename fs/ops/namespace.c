@@ -1,11 +1,13 @@
-/* namespace.c - names: mkdir, mknod, symlink, unlink, rmdir, rename; link: link.c.
+/* namespace.c - the FUSE operations mkdir, mknod, symlink, unlink, rmdir and rename. Hard links
+ * are created in link.c.
  *
- * What loses its last name while it is open, be it by unlink or by a rename over it, stays readable
- * and writable: in the same step its record goes to a hidden key "/orphan/N", removed when the
- * kernel forgets the inode (or at the next mount).
+ * An open file stays readable and writable when unlink or rename removes its last name. The same
+ * transaction moves its record to the hidden key "/orphan/N". That key is removed when the
+ * kernel forgets the inode, or else at the next mount.
  *
- * On a shared store a name may lead to another file by the time the engine changes it. There the
- * answer says which inodes move (fs/multihost/relocate.h), and those that the call holds only keep requests apart.
+ * On a multi-host store, a name may refer to a different file by the time the engine changes it.
+ * The request's result then determines which inodes move (fs/multihost/relocate.h). The call
+ * blocks its inodes only to serialize this host's requests.
  */
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
@@ -19,9 +21,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* --- making --- */
+/* --- MKDIR, MKNOD and SYMLINK --- */
 
-/* The attributes of what the call makes in its directory. Lock held. */
+/* Sets the attributes and inherited ACLs in `request` for a new file in the call's directory. */
 static void describe_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsRequest *request) {
   request->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
   qfs_inode_child_attr_locked(call->fs, call->dir, mode, call->uid, call->gid, &request->attr);
@@ -113,7 +115,7 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
   make(req, parent, name, S_IFLNK | 0777, 0, target);
 }
 
-/* --- removing --- */
+/* --- UNLINK and RMDIR --- */
 
 static gboolean is_open_locked(const QfsInode *inode) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next)
@@ -122,9 +124,10 @@ static gboolean is_open_locked(const QfsInode *inode) {
   return FALSE;
 }
 
-/* Where the file goes if it loses its last name in `dir` now: a hidden key, newly allocated, if it
- * is open, or may be in a moment (fs/inode/unlinked.h O3); else it becomes a former one, and goes nowhere.
- * `inode` may be NULL. */
+/* Decides how to preserve a file that is about to lose a name in `dir`. Returns a newly
+ * allocated orphan key if the file is open, or if a retried open may be imminent
+ * (fs/inode/unlinked.h). Otherwise returns NULL, and the inode will be detached if this was its
+ * last name. `inode` may be NULL. */
 static char *keep_locked(QfsFs *fs, const QfsInode *dir, QfsInode *inode) {
   if (inode == NULL)
     return NULL;
@@ -181,7 +184,7 @@ static void run_remove(QfsCall *call) {
   if (error == 0 && inode != NULL && inode->pending_children > 0)
     error = ENOTEMPTY;
   if (error == 0 && call->holding && inode != call->inode)
-    error = ESTALE; /* removed behind the kernel's back */
+    error = ESTALE; /* The file was removed without the kernel's involvement. */
   if (error != 0) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, error);
@@ -219,9 +222,9 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
   remove_name(req, parent, name, QFS_REMOVE_DIRECTORY);
 }
 
-/* --- rename --- */
+/* --- RENAME --- */
 
-/* The names after a rename. Lock held. */
+/* Updates the directory times and the names of the inodes after a successful rename. */
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *source = call->inode, *target = call->target;
@@ -247,8 +250,9 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   }
 }
 
-/* The kernel moves the entries that it has, also an outdated one. The drop of that entry waits for
- * the lock of the directory, and then finds it gone: so it is dropped under its new name, too. */
+/* Repeats a queued invalidation of a directory entry under the entry's new name. The kernel
+ * renames its cached entry even if that entry is stale. The queued invalidation waits for the
+ * directory lock, and would then find nothing under the old name. */
 static void follow_outdated_entries(const QfsCall *call) {
   QfsNotify *notify = call->fs->notify;
   const gboolean there = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
@@ -302,7 +306,8 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-/* Source and target as they are now, or the errno. Lock held. */
+/* Finds the current keys and inodes of a rename's source and target. Returns 0 or an errno
+ * value. */
 static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode **source,
                                 QfsInode **target) {
   QfsFs *fs = call->fs;
@@ -320,9 +325,9 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
   if (fs->is_shared && *source == NULL)
     return 0;
   if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
-    return ESTALE; /* the kernel names what it looked up */
+    return ESTALE; /* The names no longer refer to the inodes that the kernel looked up. */
   if (*target == NULL && !fs->is_shared && (call->flags & QFS_RENAME_EXCHANGE))
-    return ESTALE; /* `quorumfs put` has replaced it since */
+    return ESTALE; /* `quorumfs put` has replaced the target since the kernel looked it up. */
   if (*target == *source)
     return 0;
   if (*target != NULL && !fs->is_shared && (call->flags & QFS_RENAME_NOREPLACE))
@@ -332,7 +337,8 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
   return 0;
 }
 
-/* TRUE: released, the call is parked or answered. */
+/* Stores any deferred creation of the source and the target, and fetches the target's record if
+ * necessary. Returns TRUE if fs->lock was released because the call must wait or has failed. */
 static gboolean settle_names_unlock(QfsCall *call, QfsInode *source, QfsInode *target) {
   return !call->holding && (qfs_call_settle_first_unlock(call, source, QFS_PUBLISH_CREATION) ||
                             qfs_call_settle_first_unlock(call, target, QFS_PUBLISH_CREATION) ||
@@ -352,7 +358,8 @@ static void run_rename(QfsCall *call) {
   }
   if (settle_names_unlock(call, source, target))
     return;
-  if (source == NULL) /* another host has just changed that name: only the target is held */
+  /* Another host has just changed the source name, so only the target can be blocked. */
+  if (source == NULL)
     source = target;
   if (source != NULL && qfs_call_hold_unlock(call, source, target != source ? target : NULL))
     return;
@@ -363,7 +370,8 @@ static void run_rename(QfsCall *call) {
   request->keep = keep;
   request->only_number = keep != NULL && fs->is_shared ? target->st_ino : 0;
   if (call->flags & QFS_RENAME_WHITEOUT)
-    /* mode 0, device 0/0: an overlay takes the name for deleted */
+    /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
+     * name. */
     describe_locked(call, S_IFCHR, 0, request);
   qfs_call_submit_mutation_unlock(call, source, request, rename_done);
 }

@@ -1,5 +1,5 @@
-/* open.c - create, open, release: how a file's handle comes to be and what it owes (fs/file/handle.h).
- */
+/* open.c - the FUSE operations create, open and release. They decide whether a handle uses the
+ * page cache, and whether its creation or truncation of the file is deferred (fs/file/handle.h). */
 #include "fs/file/page_cache.h"
 #include "fs/file/readers_and_truncation.h"
 #include "fs/inode/access.h"
@@ -13,11 +13,11 @@
 #include <fcntl.h>
 #include <string.h>
 
-/* So long the kernel keeps the attributes of a file that is not published yet. open(2) looks at
- * them once more after CREATE, and would ask by a request of its own. */
+/* Attribute timeout, in seconds, for a new file that is not stored yet. open(2) checks the
+ * attributes once more after CREATE, and this timeout saves a GETATTR request. */
 #define WHILE_OPENING_S 0.001
 
-/* --- answers --- */
+/* --- Replies --- */
 
 void qfs_reply_open(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
@@ -27,7 +27,7 @@ void qfs_reply_open(QfsCall *call, QfsHandle *handle) {
     qfs_call_end_late(call);
     return;
   }
-  /* Once the kernel has it, its RELEASE may free it: not touched after a success. */
+  /* Do not use the handle after a successful reply, because a RELEASE may free it at any time. */
   if (fuse_reply_open(call->req, &call->fi) != 0)
     qfs_handle_close(fs, handle, TRUE);
   qfs_call_end(call);
@@ -47,19 +47,21 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
     qfs_call_end_late(call);
 }
 
-/* OPEN and CREATE of an existing file end alike. Lock held, released. */
+/* Replies to an OPEN or a CREATE with `handle`. Releases fs->lock. */
 static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
-  if (fs->is_shared) /* flush.c; a hot get has no time for it */
+  /* A multi-host store needs FLUSH (flush.c), except for cached readers, which it would only
+   * slow down. */
+  if (fs->is_shared)
     call->fi.noflush = handle->cached;
   struct fuse_entry_param entry;
   gboolean create = call->dir != NULL;
   gboolean ok = !create || qfs_inode_entry_locked(fs, call->inode, &entry);
   if (create && ok && call->inode->pending && !fs->is_shared)
     entry.attr_timeout = WHILE_OPENING_S;
-  /* The kernel sets the size to 0 a moment before it takes it for outdated: others' stat(2) would
-   * find an empty file. */
+  /* On O_TRUNC, the kernel sets its cached size to 0 shortly before it invalidates that size.
+   * Invalidate the size in advance, so that a concurrent stat(2) cannot see an empty file. */
   const gboolean empties = !create && handle->truncates && call->inode->told != 0;
   if (empties)
     call->inode->told = 0;
@@ -76,7 +78,7 @@ static void answer_unlock(QfsCall *call, QfsHandle *handle) {
   }
 }
 
-/* --- open --- */
+/* --- OPEN --- */
 
 static void run_open(QfsCall *call);
 
@@ -103,11 +105,12 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
     call->got = FALSE;
     run_open(call);
   } else {
-    qfs_call_reply_errno(call, ESTALE); /* the kernel looks the name up again */
+    qfs_call_reply_errno(call, ESTALE); /* ESTALE makes the kernel look the name up again. */
   }
 }
 
-/* The engine's answer makes the record current; asked once, and again if it became doubtful. */
+/* Fetches the inode's record once per open, and again if the record has become doubtful since.
+ * Returns TRUE if fs->lock was released and the call will run again. */
 static gboolean get_first_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (inode->pending || inode->key == NULL || (call->got && inode->known == QFS_KNOWN_ALL))
@@ -141,7 +144,8 @@ static void truncated(QfsCall *call, QfsRequest *request) {
   run_open(call);
 }
 
-/* Who may read by the same descriptor truncates at once. */
+/* Truncates the file immediately for an open with O_TRUNC that allows reading. Truncation is
+ * deferred only for O_WRONLY. Returns TRUE if fs->lock was released and the call will run again. */
 static gboolean truncate_first_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   if ((call->fi.flags & O_TRUNC) == 0 || inode->key == NULL)
@@ -161,16 +165,20 @@ static void park_open_unlock(QfsCall *call) {
   g_mutex_unlock(&call->fs->lock);
 }
 
-/* There is nothing to cache, and who waits for what will be appended reads that better past the
- * cache. */
+/* Returns TRUE if the file is empty. Readers of an empty file bypass the page cache, because
+ * there is nothing to cache and they are probably waiting for appended data. */
 static gboolean is_empty_locked(const QfsInode *inode) {
   return inode->record != NULL && inode->record->attr.size == 0;
 }
 
-/* Past the page cache where that is wished, or somebody writes past it, or the inode is a former
- * one, as its writers are handles of another (fs/inode/unlinked.h O2): if the kernel interrupts a read(2)
- * between its look at the page and that at the size, the write may fall in between (fs/file/page_cache.h). No
- * `>` waits for such a reader: its version is pinned. */
+/* Opens a file for reading and releases fs->lock.
+ *
+ * The reader bypasses the page cache if it asked for O_DIRECT, or if a writer may change the
+ * file without going through the cache. That includes a detached inode, whose writers were
+ * redirected to another inode. Otherwise such a write could fall between a cached read(2)'s
+ * access to the page and its check of the size (fs/file/page_cache.h). A reader that bypasses
+ * the cache pins its version, so O_TRUNC writers need not wait for it.
+ */
 static void open_reader_unlock(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (qfs_meeting_waits_locked(call)) {
@@ -181,7 +189,7 @@ static void open_reader_unlock(QfsCall *call) {
                     qfs_inode_has_direct_writer_locked(inode) || is_empty_locked(inode) ||
                     inode->key == NULL ||
                     (call->fs->is_shared && !qfs_coherence_may_cache_locked(call->fs, inode));
-  /* Who gets a version pinned needs its bytes. */
+  /* A reader that pins a version needs the complete record, including its inline bytes. */
   if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_unlock(call))
     return;
   QfsRecord *whole;
@@ -198,15 +206,16 @@ static void open_reader_unlock(QfsCall *call) {
     handle->pin = g_steal_pointer(&call->pin);
     handle->pin_until_us = handle->active_us + QFS_PIN_US;
   }
-  /* A READ makes the kernel ask for attributes again by itself. Nobody tells it to: that would void
-   * an answer about the size that is on its way, and a reader that needs it, for another one is
-   * truncating, would find nothing. */
+  /* The new atime needs no invalidation, because the kernel refreshes the attributes after a
+   * READ anyway. An invalidation could discard a size reply in transit, and a reader that needs
+   * this size during a concurrent truncation would see an empty file. */
   qfs_atime_note_locked(call->fs, inode, call->fi.flags);
   answer_unlock(call, handle);
 }
 
-/* Where the kernel would put an append into its pages may not be where it goes. A shared
- * store: fs/multihost/validity.h K5. */
+/* Returns TRUE if a handle must bypass the page cache. An appending writer must, because the
+ * kernel may put the data at a different offset than the store does. On a multi-host store, all
+ * handles that can write bypass the cache. */
 static gboolean bypasses_cache(const QfsCall *call) {
   return call->fs->is_shared ||
          ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
@@ -222,7 +231,9 @@ static void open_writer_unlock(QfsCall *call) {
   if (truncates && inode->known == QFS_KNOWN_NOTHING && get_first_unlock(call))
     return;
   if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
-    g_mutex_unlock(&call->fs->lock); /* without a write nobody would be told */
+    /* The timestamp cannot increase any further. Fail now, because the failure of a deferred
+     * truncation would go unreported if no write follows. */
+    g_mutex_unlock(&call->fs->lock);
     qfs_call_reply_status(call, "truncation", QFS_OVERFLOW);
     return;
   }
@@ -234,7 +245,9 @@ static void open_writer_unlock(QfsCall *call) {
   handle->follows = call->follows;
   if (truncates && inode->pending)
     inode->attr.mtime_ns = inode->attr.ctime_ns = qfs_fs_now_ns();
-  if (truncates && !call->follows) /* else the kernel empties the former inode */
+  /* For a redirected open, the kernel empties the pages of the detached inode instead of this
+   * one. */
+  if (truncates && !call->follows)
     qfs_pages_truncating_open_locked(handle);
   call->fi.direct_io = 1;
   call->fi.keep_cache = 1;
@@ -271,7 +284,7 @@ static void run_open(QfsCall *call) {
     qfs_meeting_look(call);
     g_mutex_lock(&fs->lock);
   }
-  /* for a value instead of none */
+  /* An O_RDWR open waits for O_TRUNC writers, so that it sees a value instead of an empty file. */
   if (access == O_RDWR && !truncates && !call->cuts && qfs_meeting_waits_locked(call)) {
     park_open_unlock(call);
     return;
@@ -280,20 +293,21 @@ static void run_open(QfsCall *call) {
   const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
   if (qfs_call_settle_first_unlock(call, inode, is_both ? publish : QFS_PUBLISH_NOTHING))
     return;
-  /* the answer to CREATE tells the size */
+  /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
   if (call->dir != NULL && qfs_pages_call_waits_locked(call, inode)) {
     g_mutex_unlock(&fs->lock);
     return;
   }
-  /* fs/inode/unlinked.h O2 */
+  /* The kernel will empty the pages of this detached inode, so wait for its readers before
+   * redirecting the open to the current file. */
   if (access == O_WRONLY && truncates && inode->key == NULL && qfs_meeting_waits_locked(call)) {
     park_open_unlock(call);
     return;
   }
   if (access == O_WRONLY && qfs_former_follow_unlock(call))
     return;
-  if (inode->key == NULL &&
-      (access != O_RDONLY || inode->known != QFS_KNOWN_ALL)) { /* fs/inode/unlinked.h */
+  /* A detached inode can be opened only for reading, and only if its data was preserved. */
+  if (inode->key == NULL && (access != O_RDONLY || inode->known != QFS_KNOWN_ALL)) {
     qfs_former_missed_locked(fs, inode);
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
@@ -310,8 +324,10 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new(req, run_open);
   call->inode = qfs_inode_get(call->fs, ino);
   call->fi = *fi;
-  call->got = call->fs->is_shared;         /* fs/multihost/validity.h K1 */
-  if ((fi->flags & O_ACCMODE) == O_WRONLY) /* its writes are puts */
+  /* On a multi-host store, qfs_coherence_run makes the record current before the open runs. */
+  call->got = call->fs->is_shared;
+  /* The metrics count a writer's WRITEs as puts, and do not count its open. */
+  if ((fi->flags & O_ACCMODE) == O_WRONLY)
     call->operation = QFS_OPERATION_NONE;
   if (call->inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
@@ -323,12 +339,12 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
     qfs_coherence_run(call);
 }
 
-/* --- create --- */
+/* --- CREATE --- */
 
 static void run_create(QfsCall *call);
 
-/* A new file by a write-only handle without O_EXCL: it is published with its first write, so that
- * nobody reads it empty. Lock held, released. */
+/* Creates a file in memory only, for a write-only open without O_EXCL. The file is stored with
+ * its first write, so that no reader sees it empty. Releases fs->lock. */
 static void create_pending_unlock(QfsCall *call, const char *key, guint64 number) {
   QfsFs *fs = call->fs;
   if (number == 0) {
@@ -344,17 +360,19 @@ static void create_pending_unlock(QfsCall *call, const char *key, guint64 number
   qfs_handle_set_owes_locked(fs, handle, TRUE);
   handle->truncates = handle->replacing = (call->fi.flags & O_TRUNC) != 0;
   handle->emptied_ns = handle->truncates ? qfs_fs_now_ns() : 0;
-  call->inode = inode; /* the call has the first reference */
+  call->inode = inode; /* The call takes over the inode's initial reference. */
   call->fi.direct_io = 1;
   call->fi.keep_cache = 1;
   call->fi.noflush = 1;
-  /* Now, not when it is published: after this answer the kernel asks for the directory's times
-   * again. */
+  /* Update the directory's times now rather than when the file is stored, because the kernel
+   * requests them again after this reply. */
   qfs_inode_touch_dir_locked(fs, call->dir, call->attr.btime_ns);
   answer_unlock(call, handle);
 }
 
-/* Other hosts may make and remove the name any number of times between two requests. */
+/* Returns TRUE if a create that lost a race may be retried. A multi-host store has no retry
+ * limit, because other hosts may create and remove the name any number of times between two
+ * requests. */
 static gboolean may_create_again(QfsCall *call) {
   return call->fs->is_shared ? !g_atomic_int_get(&call->answered) : call->attempts++ < 8;
 }
@@ -362,7 +380,7 @@ static gboolean may_create_again(QfsCall *call) {
 static void create_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_EXISTS && (call->fi.flags & O_EXCL) == 0 && may_create_again(call)) {
-    call->got = TRUE; /* somebody was faster: open that */
+    call->got = TRUE; /* Another process created the file first, so open that file. */
     run_create(call);
     return;
   }
@@ -386,8 +404,9 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   answer_unlock(call, handle);
 }
 
-/* The kernel checks no permission of a file that it takes for new. After ESTALE it finds the file
- * that another host has made, and checks. */
+/* Returns TRUE if the kernel must check the caller's permissions on a file that another host has
+ * just created. The kernel skips the check for a file that it believes to be new. An ESTALE
+ * reply makes it look the file up and check. */
 static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   return call->fs->is_shared && call->uid != 0 &&
@@ -397,7 +416,7 @@ static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
 static void create_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_NOT_FOUND && may_create_again(call)) {
-    call->got = FALSE; /* gone again */
+    call->got = FALSE; /* The file has been removed again, so retry the creation. */
     run_create(call);
     return;
   }
@@ -436,8 +455,9 @@ static void create_in_engine(QfsCall *call, char *key) {
   qfs_call_submit_mutation_unlock(call, NULL, request, create_done);
 }
 
-/* May the first write create the file? It replaces what another host has made meanwhile, which is
- * right only for O_TRUNC. */
+/* Returns TRUE if the creation of the file may be deferred until its first write. That write
+ * would replace a file that another host has created meanwhile, so a multi-host store allows
+ * this only with O_TRUNC. */
 static gboolean may_defer(const QfsCall *call) {
   return !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
          !qfs_fs_is_tight(call->fs) && (!call->fs->is_shared || (call->fi.flags & O_TRUNC) != 0);
@@ -491,7 +511,7 @@ static void run_create(QfsCall *call) {
   }
   g_mutex_unlock(&fs->lock);
   if (inode != NULL && !fs->is_shared && (call->fi.flags & O_EXCL) == 0)
-    call->got = TRUE; /* known to exist */
+    call->got = TRUE; /* The file is known to exist, so fetch it instead of creating it. */
   create_in_engine(call, key);
 }
 
@@ -508,7 +528,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
     qfs_call_start_change(call, run_create);
 }
 
-/* --- release --- */
+/* --- RELEASE --- */
 
 static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   QfsFs *fs = fuse_req_userdata(req);

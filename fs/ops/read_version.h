@@ -1,14 +1,18 @@
-/* read_version.h - which version did this open file read? An ioctl on files of a mount, for
- * `quorumfs get --json`.
+/* read_version.h - an ioctl that reports which version an open file has read, for `quorumfs get
+ * --json`.
  *
- * Extended attributes tell the newest version, which need not be the one that an open file shows
- * (fs/file/handle.h H3). This tells the one that all reads since the last one at offset 0 were answered
- * from, of a file that was opened with O_DIRECT: other reads are answered by the kernel's pages.
+ * The extended attributes describe the newest version, but an open file may be pinned to an
+ * older one (fs/file/handle.h). This ioctl reports the version that served all reads since the
+ * last read at offset 0. The file must have been opened with O_DIRECT, because the kernel serves
+ * other reads from its page cache.
  *
- * Errors: EAGAIN: they were answered from several versions, or the file had lost its name: what is
- * kept of it then has the timestamp of the change that took its name, which is that of another
- * value, too; ENODATA: from none, or nothing was read, or without O_DIRECT; ENOTTY: no file of a
- * mount, or of one whose daemon is older than this.
+ * Errors
+ * - EAGAIN: the reads came from more than one version, or the file had lost its name. An
+ *   unlinked file has the timestamp of the change that removed its name, and another value has
+ *   that timestamp too.
+ * - ENODATA: nothing was read, the file had no stored version, or it was opened without
+ *   O_DIRECT.
+ * - ENOTTY: the file is not on a quorumfs mount, or the daemon predates this ioctl.
  */
 #pragma once
 
@@ -16,9 +20,9 @@
 #include <sys/ioctl.h>
 
 typedef struct {
-  guint64 size; /* of the value */
+  guint64 size; /* Size of the value in bytes. */
   guint64 timestamp;
-  char version[48]; /* as the extended attribute user.quorumfs.version */
+  char version[48]; /* The same text as in the extended attribute user.quorumfs.version. */
 } QfsReadVersion;
 
 #define QFS_IOCTL_READ_VERSION _IOR('q', 1, QfsReadVersion)

@@ -1,5 +1,9 @@
-/* read_write.c - read, write, fsync. There is no FLUSH handler: everything is published in WRITE, and
- * the ENOSYS that libfuse answers makes the kernel stop sending it. A shared store: flush.c. */
+/* read_write.c - the FUSE operations read, write, fsync and poll.
+ *
+ * The embedded engine needs no FLUSH handler, because each WRITE stores its data before
+ * replying. libfuse replies ENOSYS to the first FLUSH, and the kernel then stops sending it. A
+ * multi-host store handles FLUSH in flush.c.
+ */
 #include "fs/file/page_cache.h"
 #include "fs/file/patches.h"
 #include "fs/file/readers_and_truncation.h"
@@ -15,12 +19,13 @@
 
 #define ATTEMPTS_MAX 16
 
-/* By way of the page cache: fs/file/page_cache.h. */
+/* Returns TRUE if the request goes through the page cache. The kernel sets a lock owner only for
+ * direct I/O (fs/file/page_cache.h). */
 static gboolean is_cached(const QfsCall *call) {
   return call->fi.lock_owner == 0;
 }
 
-/* --- read --- */
+/* --- READ --- */
 
 static void run_read(QfsCall *call);
 
@@ -33,9 +38,10 @@ static void reply_data(QfsCall *call, gconstpointer bytes, gsize len) {
   qfs_call_end(call);
 }
 
-/* Bytes that a record answers without the engine: the tail, zeros behind it, or none beyond the
- * end. FALSE: some of them are in chunks. *out_len may be shorter than asked; it is at the end
- * only. */
+/* Serves a read from the record alone if the range lies in the inline tail, in the zeros after
+ * the tail, or beyond the end of the file. Returns FALSE if part of the range is stored in
+ * chunks. *out_data is shorter than `size` only at the end of the file, and is NULL if it would
+ * be empty. */
 static gboolean read_inline(const QfsRecord *record, guint64 offset, gsize size,
                             GBytes **out_data) {
   guint64 end = record != NULL ? record->attr.size : 0;
@@ -59,13 +65,15 @@ static gboolean read_inline(const QfsRecord *record, guint64 offset, gsize size,
   return TRUE;
 }
 
-/* Opens for reading are noted at once; an O_RDWR handle may never read. */
+/* Updates the atime when an O_RDWR handle reads. A read-only handle has already done so at its
+ * open, but an O_RDWR handle might never read. */
 static void note_reading_locked(QfsFs *fs, QfsHandle *handle) {
   if (handle->kind == QFS_HANDLE_BOTH)
     qfs_atime_note_locked(fs, handle->inode, handle->flags);
 }
 
-/* read_version.h. `record` may be NULL. */
+/* Records which version an O_DIRECT read has used, for the ioctl in read_version.h. `record` may
+ * be NULL. */
 static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 offset) {
   if ((handle->flags & O_DIRECT) == 0)
     return;
@@ -78,16 +86,17 @@ static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 of
   handle->seen_more = FALSE;
 }
 
-/* What a READ is to see: NULL with *out_ask: the engine must be asked for the newest first.
- * Referenced. */
+/* Returns a new reference to the version that a READ should see, or NULL for an empty file. If
+ * *out_ask is set, the result is NULL and the caller must first fetch the newest record from the
+ * engine. */
 static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset, gboolean *out_ask,
                                 gboolean *out_pinned, GSList **pins) {
   QfsInode *inode = handle->inode;
   *out_ask = FALSE;
   *out_pinned = FALSE;
   if (handle->pinned && !fill) {
-    /* Who is slow to begin, and could not be given a newer version, still sees that of its open,
-     * whole. */
+    /* A read at offset 0 uses the pinned version even if the pin has expired. A slow reader for
+     * which no newer version could be pinned thus still sees the complete version from its open. */
     gboolean first = offset == 0 && handle->pin != NULL;
     if (offset == handle->next_offset && (first || g_get_monotonic_time() < handle->pin_until_us)) {
       *out_pinned = TRUE;
@@ -105,7 +114,9 @@ static QfsRecord *choose_locked(QfsHandle *handle, gboolean fill, guint64 offset
   return inode->record != NULL ? qfs_record_ref(inode->record) : NULL;
 }
 
-/* A pass goes on behind what read(2) got; at the end it has seen its version. A page fill is no part of a pass (H3). */
+/* Advances the handle's sequential position after a read(2) has returned `got` bytes, and unpins
+ * its version at the end of the file. Page fills do not affect the position. Returns pins to
+ * pass to qfs_fs_drop_pins. */
 static GSList *advance_locked(const QfsCall *call, gsize got) {
   QfsHandle *handle = call->handle;
   if (is_cached(call))
@@ -115,8 +126,8 @@ static GSList *advance_locked(const QfsCall *call, gsize got) {
   if (!call->pinned || !handle->pinned)
     return NULL;
   handle->pin_until_us = g_get_monotonic_time() + QFS_PIN_US;
-  /* A short read is not the end yet: the reader asks once more, and must not get bytes of the next
-   * version. */
+  /* Unpin only after a read of zero bytes. After a short read, the reader asks once more and
+   * must not get bytes of the next version. */
   return got == 0 && call->size > 0 ? qfs_handle_unpin_locked(handle, NULL) : NULL;
 }
 
@@ -130,7 +141,7 @@ static void read_record_done(QfsCall *call, QfsRequest *request) {
   if (call->attempts++ < ATTEMPTS_MAX &&
       (request->status == QFS_OK || request->status == QFS_NOT_FOUND)) {
     call->got =
-        request->status == QFS_NOT_FOUND; /* deleted by others: what was known is all there is */
+        request->status == QFS_NOT_FOUND; /* If the file was deleted, use the cached record. */
     run_read(call);
   } else {
     qfs_call_reply_status(call, "read", request->status == QFS_OK ? QFS_STALE : request->status);
@@ -157,7 +168,7 @@ static void read_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "read", request->status);
     return;
   }
-  /* Changed in place meanwhile: read the newest. */
+  /* The file was changed in place during the read, so retry with the newest version. */
   g_mutex_lock(&fs->lock);
   pins = qfs_handle_unpin_locked(handle, NULL);
   if (call->inode->record != NULL && call->inode->record->timestamp == request->record->timestamp)
@@ -167,15 +178,19 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   run_read(call);
 }
 
-/* H3: a reader that bypasses the page cache sees one version in each pass. */
+/* Returns TRUE for a read-only handle that bypasses the page cache. Such a handle sees a single
+ * version during each sequential pass over the file. */
 static gboolean pins_passes(const QfsHandle *handle) {
   return handle->kind == QFS_HANDLE_READER && !handle->cached;
 }
 
-/* The READ is its handle's first, and is better answered with what who opens the file now would get
- * than with the version of the open, or with whatever is there than with the nothing of a new file;
- * or it begins or goes on with a pass of which nothing is pinned any more, for example because
- * somebody has appended: then with the newest. */
+/* Returns TRUE if a READ should pin the version in *out_record instead of the handle's current
+ * one. There are two cases:
+ * - On the handle's first read, it should get the version that a new open would get now. If that
+ *   version is only partly written, the handle keeps its pin unless the pin is empty or has
+ *   expired.
+ * - A handle that starts or continues a sequential pass without a pin, for example after another
+ *   process has appended, should get the newest version. */
 static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) {
   const QfsHandle *handle = call->handle;
   *out_record = handle->inode->record;
@@ -188,7 +203,8 @@ static gboolean wants_newer_locked(const QfsCall *call, QfsRecord **out_record) 
           g_get_monotonic_time() >= handle->pin_until_us);
 }
 
-/* Who reads past the page cache is given a newer version, of which it then sees all. */
+/* Pins a newer version for a reader that bypasses the page cache, if wants_newer_locked calls
+ * for one. The reader then sees that version in full. */
 static void renew_pin(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsHandle *handle = call->handle;
@@ -204,7 +220,8 @@ static void renew_pin(QfsCall *call) {
     g_mutex_unlock(&fs->lock);
     qfs_engine_pin(fs->engine, record->object);
     g_mutex_lock(&fs->lock);
-    /* else its parts may be gone already */
+    /* Use the version only if it is still the wanted one. Otherwise its chunks may have been
+     * removed before the pin took effect. */
     if (wants_newer_locked(call, &still) && still == record) {
       pins = qfs_handle_unpin_locked(handle, pins);
       handle->pinned = TRUE;
@@ -218,7 +235,8 @@ static void renew_pin(QfsCall *call) {
   qfs_fs_drop_pins(fs, pins);
 }
 
-/* TRUE: the newest version is asked for, to be pinned, and the call runs again. */
+/* Fetches the newest record if the reader needs to pin it and it is not cached. Returns TRUE if
+ * a request was submitted, after which the call runs again. */
 static gboolean get_newest_first(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -234,7 +252,7 @@ static gboolean get_newest_first(QfsCall *call) {
   return get;
 }
 
-/* H3: who goes back to the beginning has left the version of the pass before. */
+/* Unpins the previous pass's version when a reader returns to offset 0. */
 static void begin_pass(QfsCall *call) {
   QfsHandle *handle = call->handle;
   GSList *pins = NULL;
@@ -261,7 +279,7 @@ static void run_read(QfsCall *call) {
   g_mutex_lock(&fs->lock);
   if (fill && qfs_pages_fill_waits_unlock(call))
     return;
-  /* fs/inode/unlinked.h */
+  /* The data of this detached inode was not preserved (fs/inode/unlinked.h). */
   if (call->inode->key == NULL && call->inode->known != QFS_KNOWN_ALL && !handle->pinned) {
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
@@ -306,7 +324,8 @@ static void run_read(QfsCall *call) {
   qfs_call_submit(call, request, read_done);
 }
 
-/* The usual case: a small value that is current, and no pass to pin. No call, no engine. */
+/* Fast path for reading a current inline value that needs no pinning. Replies without a QfsCall
+ * or an engine request, or returns FALSE if the fast path does not apply. */
 static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t offset,
                           gboolean fill) {
   QfsFs *fs = fuse_req_userdata(req);
@@ -352,7 +371,9 @@ static void run_shared_read(QfsCall *call) {
     run_read(call);
 }
 
-/* Pages need no confirmation: the listener drops them, from now on also those that this fills. */
+/* Starts a READ on a multi-host store. A page fill need not be confirmed with the store, because
+ * the change listener drops stale pages. The fill is counted first, so that the listener also
+ * drops the pages that this READ fills. */
 static void read_shared(QfsCall *call) {
   if (is_cached(call)) {
     g_mutex_lock(&call->fs->lock);
@@ -382,7 +403,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
     run_read(call);
 }
 
-/* --- write --- */
+/* --- WRITE --- */
 
 static void write_answer(gpointer data) {
   QfsCall *call = data;
@@ -394,27 +415,31 @@ static void write_answer(gpointer data) {
   qfs_call_end(call);
 }
 
-/* What a successful WRITE changes beside the record. Lock held. */
+/* Updates the patch counts, deferred changes and pinned versions after a successful WRITE. */
 static void written_locked(QfsCall *call, const QfsRequest *request, GSList **pins) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
-    qfs_inode_clear_debts_locked(fs, inode); /* truncations so far are in it */
+    /* This write includes all truncations deferred so far. */
+    qfs_inode_clear_debts_locked(fs, inode);
   if (request->flags & QFS_WRITE_CREATE) {
     qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
   }
-  /* in place: who reads the value that a > has replaced goes on with that */
+  /* An in-place write becomes visible to pinned readers, except to those that are still reading
+   * the version which this handle replaced. */
   if (!handle->truncates || !call->replacing)
     *pins = qfs_inode_renew_pins_locked(fs, inode, handle->begun, *pins);
   else
     qfs_meeting_replaced_locked(call, request);
   if (!handle->truncates && !is_cached(call))
-    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US; /* more will follow */
+    /* More direct writes are likely, so new readers should bypass the page cache. */
+    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
   if (is_cached(call) && (request->flags & QFS_WRITE_APPEND) && request->offset != call->offset)
-    qfs_pages_drop_locked(fs, inode, NULL, NULL); /* the kernel put it elsewhere into its pages */
+    /* The kernel cached the appended data at the wrong offset. */
+    qfs_pages_drop_locked(fs, inode, NULL, NULL);
 }
 
 static void write_done(QfsCall *call, QfsRequest *request) {
@@ -434,7 +459,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK) {
     written_locked(call, request, &pins);
     if (inode->record != NULL && mode != 0 && mode != inode->record->attr.mode)
-      qfs_notify_attr(fs->notify, inode->ino); /* set-id bits were cleared */
+      qfs_notify_attr(fs->notify, inode->ino); /* The write has cleared the set-id bits. */
   }
   if (call->replacing) {
     handle->first_write = FALSE;
@@ -444,7 +469,9 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   }
   char *orphan = qfs_inode_abandoned_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
-  if (handle->follows) /* the drop of pages is one of the size, too */
+  /* The kernel attributes a redirected write to the detached inode. Force a page drop on this
+   * inode, which also invalidates its cached size. */
+  if (handle->follows)
     qfs_pages_fill_locked(inode);
   drop = request->status == QFS_OK && !is_cached(call) &&
          qfs_pages_outdated_locked(fs, inode, write_answer, call);
@@ -458,7 +485,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-/* The request of a WRITE as the handle and the inode stand now. Lock held. */
+/* Builds the engine request for a WRITE from the current state of the handle and the inode. */
 static QfsRequest *write_request_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
@@ -467,11 +494,13 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   request->offset = call->offset;
   gboolean append = (call->fi.flags & O_APPEND) != 0 && !call->fi.writepage;
   if (append)
-    request->flags |= QFS_WRITE_APPEND; /* at the real end, whatever the kernel takes for it */
+    /* Append at the end of the stored value, regardless of the kernel's cached size. */
+    request->flags |= QFS_WRITE_APPEND;
   if (call->fi.writepage)
-    request->flags |= QFS_WRITE_KEEP_SIZE; /* fs/file/page_cache.h P5 */
+    /* Writeback of a mapped page must never extend the file. */
+    request->flags |= QFS_WRITE_KEEP_SIZE;
   else if (handle->replacing || qfs_inode_owes_locked(inode))
-    request->flags |= QFS_WRITE_REPLACE; /* the truncation is part of the put */
+    request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
   if (inode->pending)
     qfs_creation_describe_locked(call->fs, inode, request);
   if (call->fi.writepage || call->uid == 0)
@@ -482,7 +511,8 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   return request;
 }
 
-/* fs/file/handle.h H2: its truncation is stored, and its write is no value of its own. */
+/* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
+ * handle's truncation is already stored and the write appends or starts at a nonzero offset. */
 static gboolean adds_to_value_locked(const QfsCall *call) {
   return !call->handle->owes && !call->handle->failed && !call->fi.writepage &&
          (call->offset != 0 || (call->fi.flags & O_APPEND));
@@ -493,15 +523,15 @@ static void run_write(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   g_mutex_lock(&fs->lock);
-  if (handle->first_write &&
-      inode->blocked == 0) { /* what follows a REPLACE needs to know how it ended */
+  /* Wait for the handle's replacing write, because the next write depends on its outcome. */
+  if (handle->first_write && inode->blocked == 0) {
     qfs_call_park_locked(call, inode, 0);
     g_mutex_unlock(&fs->lock);
     return;
   }
   if (adds_to_value_locked(call))
     handle->replacing = FALSE;
-  /* what a mapping writes back is no `>` */
+  /* Writeback of a mapped page never replaces the value. */
   const gboolean replaces = handle->replacing && !call->fi.writepage;
   const gboolean is_in_place = handle->kind == QFS_HANDLE_BOTH && !replaces && !call->fi.writepage;
   if (qfs_call_settle_first_unlock(call, inode,
@@ -510,7 +540,7 @@ static void run_write(QfsCall *call) {
   const gboolean follows_name = handle->kind == QFS_HANDLE_WRITER || (handle->flags & O_APPEND);
   if (follows_name && !call->fi.writepage && qfs_former_follow_unlock(call))
     return;
-  if (inode->key == NULL) { /* the name is somebody else's */
+  if (inode->key == NULL) { /* The inode is detached, and the write could not be redirected. */
     g_mutex_unlock(&fs->lock);
     qfs_call_reply_errno(call, ESTALE);
     return;
@@ -551,7 +581,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t siz
     qfs_call_start_change(call, run_write);
 }
 
-/* --- fsync --- */
+/* --- FSYNC --- */
 
 static void fsync_done(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "fsync", request->status);
@@ -578,7 +608,7 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_f
   qfs_call_start_change(qfs_call_new_on_handle(req, run_fsync, fi), run_fsync);
 }
 
-/* --- poll --- */
+/* --- POLL --- */
 
 static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
                     struct fuse_pollhandle *ph) {

@@ -1,22 +1,23 @@
-/* readdir.c - listing directories.
+/* readdir.c - the FUSE operations on open directories: opendir, readdir, readdirplus, fsyncdir
+ * and releasedir.
  *
- * A handle holds one page of the engine's list, and perhaps the next one, never the directory.
- * Cookies are ordinals: 1 and 2 are "." and "..", entry i is i + 3. The sequence goes on by name,
- * so changes on the way skip nothing; for seekdir the handle keeps the name at which each page
- * before the one in memory began. A reply never crosses a page, so that what the kernel asks again
- * (it could not deliver all) is still in memory.
+ * A directory handle holds one page of the engine's listing, and possibly the next page, but
+ * never the whole directory. Offsets (cookies) are ordinals: 1 and 2 stand for "." and "..", and
+ * entry i has cookie i + 3. Each page continues after the last name of the previous page, so
+ * concurrent changes cause no entry to be skipped. For seekdir(3), the handle remembers the name
+ * at each earlier page boundary. A reply never spans two pages, so entries that the kernel could
+ * not deliver and requests again are still in memory.
  *
- * READDIRPLUS hands out inodes from a page that may be older than the last change in the
- * directory: then only inodes that are known (and so current) are handed out, and other names
- * without one; the kernel looks those up when it needs them.
+ * READDIRPLUS may use a page that is older than the last change in the directory. It then
+ * returns attributes only for inodes that are already in memory, and therefore current. The
+ * kernel looks up the other names when it needs them.
  *
- * Who reads on behind the first page gets the next one read ahead, by the thread that answered,
- * while the caller works on what it got. A page that was read ahead is used if nothing changed in
- * the directory since it was asked for, as if it had been asked for just now; else it is thrown
- * away and asked for again.
+ * Once a caller reads beyond the first page, the replying thread fetches the next page while the
+ * caller processes the current one. That page is used only if the directory has not changed
+ * since it was requested. Otherwise it is discarded and requested again.
  *
- * Threading: the handle by its own lock; the kernel sends one request per open directory at a
- * time, except after an interrupted one.
+ * Threading: each handle has its own lock. The kernel sends one request at a time per open
+ * directory, except after an interrupted request.
  */
 #include "fs/file/handle.h"
 #include "fs/inode/atime.h"
@@ -27,40 +28,45 @@
 #include <string.h>
 
 #define PAGE_ENTRIES 512
-#define SHARED_PAGE_ENTRIES 2048 /* each page is a request over the network */
-#define FIRST_COOKIE 2           /* "." and ".." come before entry 0 */
+/* Page size on a multi-host store, where each page costs a network request. */
+#define SHARED_PAGE_ENTRIES 2048
+#define FIRST_COOKIE 2 /* Offset of the first real entry, which follows "." and "..". */
 
 typedef struct {
-  guint64 first; /* ordinal of the first entry behind it */
-  char *after;   /* name before it; NULL: the beginning */
+  guint64 first; /* Ordinal of the first entry after this page boundary. */
+  char *after;   /* Last name before the boundary, or NULL at the start of the directory. */
 } Mark;
 
-/* A page that is asked for before the kernel wants it. */
+/* A page of a listing that is fetched before the kernel asks for it. */
 typedef struct {
-  QfsFs *fs;         /* constant, as all but what says otherwise */
-  QfsDirHandle *dir; /* referenced until it is here */
+  QfsFs *fs;         /* This field is constant, as are all fields that do not name a lock. */
+  QfsDirHandle *dir; /* The directory handle, referenced until the engine responds. */
   guint64 first;
   char *key, *after;
-  guint64 changes, generation; /* the directory's, and of fs, when it was asked for */
-  gboolean dropped;            /* dir->lock: nobody wants it any more */
-  gboolean here;               /* dir->lock: the engine has answered */
-  GPtrArray *entries;          /* dir->lock: NULL: there was no good answer */
-  gboolean more;               /* dir->lock */
-  GSList *calls;               /* dir->lock: of QfsCall: run again when it is here */
+  /* The directory's change counter and fs->generation when the page was requested. */
+  guint64 changes, generation;
+  gboolean dropped; /* Under dir->lock: TRUE if the page is no longer wanted. */
+  gboolean here;    /* Under dir->lock: TRUE once the engine has responded. */
+  /* Under dir->lock: the records, or NULL if the request failed or found none. */
+  GPtrArray *entries;
+  gboolean more; /* Under dir->lock: TRUE if more entries follow this page. */
+  GSList *calls; /* Under dir->lock: the calls to run again when the page arrives. */
 } Ahead;
 
 struct QfsDirHandle {
-  QfsInode *inode; /* constant, referenced */
-  guint refs; /* fs->lock: the kernel's, and of calls (one may outlive RELEASEDIR if interrupted) */
-  GList link; /* fs->lock: in fs->dir_handles */
+  QfsInode *inode; /* A reference to the directory's inode; constant. */
+  /* Under fs->lock: number of references from the kernel, from calls and from readahead. An
+   * interrupted call may outlive RELEASEDIR. */
+  guint refs;
+  GList link; /* Under fs->lock: link in fs->dir_handles. */
   GMutex lock;
-  GArray *marks;      /* lock: of Mark, by ordinal; page boundaries met so far */
-  GPtrArray *entries; /* lock: the page: of QfsRecord; NULL: none */
-  guint64 first;      /* lock: ordinal of entries[0] */
-  gboolean more;      /* lock: something follows the page */
-  guint64 changes;    /* lock: inode->changes when the page was asked for */
-  guint64 generation; /* lock: fs->generation then */
-  Ahead *ahead;       /* lock: NULL: nothing was asked for */
+  GArray *marks; /* Under lock: a Mark for each page boundary seen so far, ordered by ordinal. */
+  GPtrArray *entries; /* Under lock: the records of the current page, or NULL. */
+  guint64 first;      /* Under lock: ordinal of entries[0]. */
+  gboolean more;      /* Under lock: TRUE if more entries follow the current page. */
+  guint64 changes;    /* Under lock: value of inode->changes when the page was requested. */
+  guint64 generation; /* Under lock: value of fs->generation when the page was requested. */
+  Ahead *ahead;       /* Under lock: the page being read ahead, or NULL. */
 };
 
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
@@ -82,7 +88,7 @@ static void ahead_free(Ahead *ahead) {
   g_slice_free(Ahead, ahead);
 }
 
-/* It is not wanted any more. Lock dir->lock. */
+/* Discards the page being read ahead, if there is one. The caller holds dir->lock. */
 static void drop_ahead_locked(QfsDirHandle *dir) {
   Ahead *ahead = g_steal_pointer(&dir->ahead);
   if (ahead != NULL && ahead->here)
@@ -148,9 +154,12 @@ static const char *entry_name(const QfsRecord *record) {
   return slash != NULL ? slash + 1 : record->key;
 }
 
-/* --- pages --- */
+/* --- Pages of a listing --- */
 
-/* Records for the files of `dir` that are created and not yet published; NULL: there are none. They are taken before the engine is asked: one that is published meanwhile may be missing in its answer, and is no longer pending then. Lock fs->lock. */
+/* Returns records for the files in `dir` that were created but are not stored yet, or NULL if
+ * there are none. Call this before requesting the listing. A file that is stored during the
+ * request might otherwise be in neither the result nor the pending list. The caller holds
+ * fs->lock. */
 static GPtrArray *find_pending_locked(const QfsFs *fs, const QfsInode *dir) {
   if (dir->pending_children == 0)
     return NULL;
@@ -168,7 +177,8 @@ static GPtrArray *find_pending_locked(const QfsFs *fs, const QfsInode *dir) {
   return pending;
 }
 
-/* Adds those of `pending` (may be NULL) that belong to the page `entries`, and that it lacks. */
+/* Inserts into the page `entries` each record from `pending` (which may be NULL) whose name
+ * falls within the page and is missing from it. */
 static void add_pending(GPtrArray *entries, const GPtrArray *pending, const char *after,
                         gboolean more) {
   const char *last = more && entries->len > 0 ? entry_name(entries->pdata[entries->len - 1]) : NULL;
@@ -205,8 +215,8 @@ static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboo
   dir->entries = entries;
   dir->first = first;
   dir->more = more;
-  /* What follows is counted from here: the page may have more or fewer names than when it was read
-   * last. */
+  /* Discard the later page boundaries, because this page may have more or fewer entries than
+   * when it was last read. */
   while (dir->marks->len > 0 && g_array_index(dir->marks, Mark, dir->marks->len - 1).first > first)
     g_array_set_size(dir->marks, dir->marks->len - 1);
   if (more && entries->len > 0) {
@@ -215,7 +225,8 @@ static void take_page(QfsDirHandle *dir, GPtrArray *entries, guint64 first, gboo
   }
 }
 
-/* Is entry `ordinal` answered by the page in memory? Lock dir->lock. */
+/* Returns TRUE if the page in memory contains entry `ordinal`, or shows that the directory ends
+ * before it. The caller holds dir->lock. */
 static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
   if (dir->entries == NULL || ordinal < dir->first)
     return FALSE;
@@ -223,18 +234,20 @@ static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
   return ordinal < end || (ordinal >= end && !dir->more);
 }
 
-/* --- answers --- */
+/* --- Replies --- */
 
-/* Attributes for one entry of a READDIRPLUS, or a nodeid of 0. So, too, for what the kernel knows
- * already: told again it would forget the access list, and `ls -l` would have it ask for that of
- * each file. */
+/* Fills one entry of a listing. For READDIRPLUS (`link` is TRUE), it includes the node ID and
+ * attributes if they are current, and a node ID of 0 otherwise. They are also omitted if the
+ * kernel already has them: resending them would make the kernel discard the cached ACL, and `ls
+ * -l` would then request the ACL of every file. */
 static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean link,
                        struct fuse_entry_param *entry) {
   g_mutex_lock(&fs->lock);
   QfsInode *known = qfs_inode_by_key_locked(fs, record->key);
   gboolean current =
       dir->changes == dir->inode->changes && qfs_fs_is_certain_locked(fs, dir->generation);
-  /* On a shared store the page may be newer than the inode, or be of another file. */
+  /* On a multi-host store, the listing may be newer than the cached inode, or may show a
+   * different file under the same name. */
   if (fs->is_shared && known != NULL && !known->control && !known->pending) {
     if (!qfs_record_is_link(record) && record->timestamp != 0)
       qfs_inode_learn_locked(fs, known, record, QFS_KNOWN_ATTRS, dir->generation);
@@ -260,7 +273,8 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
   if (link && !dir->inode->control &&
       (known == NULL || !qfs_inode_was_told_locked(known, record->key))) {
     if (known != NULL && known->dropping > 0) {
-      /* Its size can't be told now: fs/file/page_cache.h. */
+      /* Omit the attributes, because the size must not be reported while stale pages are being
+       * dropped (fs/file/page_cache.h). */
     } else if (known != NULL && (known->pending || known->known != QFS_KNOWN_NOTHING)) {
       qfs_inode_entry_locked(fs, known, entry);
     } else if (current && !qfs_record_is_link(record)) {
@@ -279,7 +293,9 @@ typedef struct {
   char *buf;
   gsize size, used;
   gboolean plus;
-  GArray *linked; /* fuse_ino_t handed out: taken back if the kernel did not get the answer */
+  /* The node IDs in this reply. Their lookup counts are decremented again if the kernel does not
+   * receive the reply. */
+  GArray *linked;
 } Reply;
 
 static gboolean add(Reply *reply, const char *name, const struct fuse_entry_param *entry,
@@ -355,10 +371,11 @@ static void answer(QfsCall *call, QfsDirHandle *dir) {
     ask_ahead(ahead);
 }
 
-/* --- reading ahead --- */
+/* --- Readahead --- */
 
-/* The page behind the one in memory, if that is not the first and nobody looked beyond it yet;
- * NULL: nothing is to be asked for. Lock dir->lock. */
+/* Prepares to read ahead the page that follows the one in memory. Returns NULL if no readahead
+ * is needed, for example on the first or last page or if one has already begun. The caller holds
+ * dir->lock. */
 static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
   if (dir->ahead != NULL || dir->entries == NULL || !dir->more || dir->first == 0 ||
       dir->inode->control || g_atomic_int_get(&fs->closing))
@@ -382,7 +399,8 @@ static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
   return dir->ahead;
 }
 
-/* Calls that waited for a page: it is here, or they share its failure. */
+/* Resumes the calls that were waiting for a readahead page, or replies to them with the error if
+ * the request failed. */
 static void run_waiting(GSList *calls, QfsStatus status) {
   if (status == QFS_OK || status == QFS_NOT_FOUND) {
     qfs_calls_run(calls);
@@ -411,7 +429,8 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
   qfs_fs_request_end(fs, request);
 }
 
-/* Others may listen for requests meanwhile: the engine reads in this thread. */
+/* Submits the readahead request. The engine may do the read in this thread, so another thread is
+ * allowed to listen for FUSE requests meanwhile. */
 static void ask_ahead(Ahead *ahead) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, ahead->key, ahead_done, ahead);
   request->after = g_strdup(ahead->after);
@@ -420,14 +439,14 @@ static void ask_ahead(Ahead *ahead) {
   qfs_fs_submit(ahead->fs, request);
 }
 
-/* Would the engine answer the same now? Lock fs->lock. */
+/* Returns TRUE if a page that was read ahead is still current. The caller holds fs->lock. */
 static gboolean is_as_new_locked(const QfsFs *fs, const Ahead *ahead) {
   const QfsInode *inode = ahead->dir->inode;
   return ahead->entries != NULL && inode->named && ahead->changes == inode->changes &&
          qfs_fs_is_certain_locked(fs, ahead->generation);
 }
 
-/* --- fetching --- */
+/* --- Fetching pages --- */
 
 static void run_readdir(QfsCall *call);
 
@@ -435,7 +454,8 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   QfsDirHandle *dir = call->dir_handle;
   g_autoptr(GPtrArray) pending = g_steal_pointer(&call->extra);
   GPtrArray *entries = g_steal_pointer(&request->entries);
-  if (request->status == QFS_NOT_FOUND) { /* removed while it is open: it is empty */
+  /* The directory was removed while it was open, so it appears empty. */
+  if (request->status == QFS_NOT_FOUND) {
     g_clear_pointer(&entries, g_ptr_array_unref);
     entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   } else if (request->status != QFS_OK) {
@@ -452,8 +472,10 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   run_readdir(call);
 }
 
-/* Takes what was read ahead, which begins at call->page_first. TRUE: it is the page in memory now,
- * or the call runs again when it is here. Lock dir->lock, released if TRUE. */
+/* Uses the readahead page if it begins at call->page_first and is current. If the page has not
+ * arrived yet, the call waits for it. Returns TRUE, with dir->lock released, if the call has
+ * continued or is waiting. Returns FALSE, with dir->lock still held, if the page must be
+ * fetched. */
 static gboolean take_ahead_unlock(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
@@ -463,7 +485,7 @@ static gboolean take_ahead_unlock(QfsCall *call) {
     return FALSE;
   }
   if (!ahead->here) {
-    call->attempts--; /* it comes back to the same place */
+    call->attempts--; /* Waiting for the page does not count as an attempt. */
     ahead->calls = g_slist_prepend(ahead->calls, call);
     g_mutex_unlock(&dir->lock);
     return TRUE;
@@ -484,7 +506,8 @@ static gboolean take_ahead_unlock(QfsCall *call) {
   return good;
 }
 
-/* A page of what one replica holds, read at once. Lock dir->lock, released. */
+/* Synchronously reads one page of a directory from a single replica, and continues the call.
+ * Releases dir->lock. */
 static void fetch_replica_unlock(QfsCall *call, const char *after) {
   QfsDirHandle *dir = call->dir_handle;
   g_autofree char *from = g_strdup(after);
@@ -502,7 +525,8 @@ static void fetch_replica_unlock(QfsCall *call, const char *after) {
   run_readdir(call);
 }
 
-/* The list from the last page boundary at or before `ordinal`. Lock dir->lock, released. */
+/* Fetches the page that starts at the last known page boundary at or before `ordinal`. Releases
+ * dir->lock. */
 static void fetch_unlock(QfsCall *call, guint64 ordinal) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = call->dir_handle;
@@ -545,7 +569,7 @@ static void run_readdir(QfsCall *call) {
   QfsDirHandle *dir = call->dir_handle;
   guint64 ordinal = call->offset > FIRST_COOKIE ? call->offset - FIRST_COOKIE : 0;
   g_mutex_lock(&dir->lock);
-  if (call->offset == 0 && !call->got) { /* from the beginning: a fresh list */
+  if (call->offset == 0 && !call->got) { /* A read from offset 0 starts a fresh listing. */
     call->got = TRUE;
     g_clear_pointer(&dir->entries, g_ptr_array_unref);
     g_array_set_size(dir->marks, 0);
@@ -556,7 +580,8 @@ static void run_readdir(QfsCall *call) {
   if (dir->inode->control && dir->entries == NULL &&
       !qfs_keys_is_dir(call->fs, dir->inode, &node, &key))
     take_page(dir, control_entries(call->fs, dir->inode), 0, FALSE);
-  /* Everything before a page boundary may have shrunk meanwhile; go on at most so many pages. */
+  /* Earlier pages may have shrunk, so several fetches may be needed to reach `ordinal`. The
+   * number of known page boundaries limits the attempts. */
   if (has_page_locked(dir, ordinal) || call->attempts++ > dir->marks->len + 1) {
     g_mutex_unlock(&dir->lock);
     answer(call, dir);
@@ -588,8 +613,11 @@ static void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
   start(req, ino, size, offset, fi, TRUE);
 }
 
-/* --- fsyncdir: which names are in it is told by the records of all of them, and when they changed
- * by its own --- */
+/* --- FSYNCDIR ---
+ *
+ * A directory's entries are the records of its children, and its times are in its own record.
+ * FSYNCDIR stores any of these that are still only in memory, and then syncs the whole store.
+ */
 
 #define STORE_ATTEMPTS 8
 
@@ -604,7 +632,7 @@ static void run_fsyncdir(QfsCall *call) {
     QfsInode *made = l->data;
     if (made->parent == call->inode &&
         qfs_call_settle_first_unlock(call, made, QFS_PUBLISH_CREATION))
-      return; /* runs again */
+      return; /* The call runs again after the new file has been stored. */
   }
   if (call->inode->times_dirty && call->attempts++ < STORE_ATTEMPTS) {
     g_mutex_unlock(&fs->lock);

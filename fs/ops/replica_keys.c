@@ -1,8 +1,10 @@
-/* replica_keys.c - what is below .quorumfs/nodes/I/keys, as inodes: see control.h.
+/* replica_keys.c - presents the contents of one node's replica as inodes below
+ * .quorumfs/nodes/I/keys.
  *
- * An inode here has the record that the latest LOOKUP or GETATTR found; nothing is cached, neither
- * by the kernel (all timeouts are 0, files are direct) nor here. The replica is read by the
- * session's thread, without fs->lock. */
+ * Each inode holds the record that the latest LOOKUP or GETATTR found. Neither the daemon nor
+ * the kernel serves these files from a cache: all timeouts are 0, and files use direct I/O. The
+ * session thread reads the replica without holding fs->lock.
+ */
 #include "fs/ops/control.h"
 
 #include <string.h>
@@ -12,7 +14,7 @@ gboolean qfs_keys_is_dir(QfsFs *fs, const QfsInode *inode, guint *out_node, cons
          qfs_control_parse_key(fs->control, qfs_control_path(inode), out_node, out_key);
 }
 
-/* What is there now; 0 or an errno. */
+/* Reads the current record for `path` from the node's replica. Returns 0 or an errno value. */
 static int find(QfsFs *fs, const char *path, QfsRecord **out_record) {
   guint node;
   const char *key;
@@ -47,7 +49,7 @@ void qfs_keys_getattr(QfsCall *call) {
   if (error == 0) {
     g_mutex_lock(&fs->lock);
     if (!qfs_inode_is_replica_of_locked(inode, record))
-      error = ESTALE; /* the kernel looks the name up again */
+      error = ESTALE; /* ESTALE makes the kernel look the name up again. */
     else
       qfs_inode_take_replica_locked(inode, record);
     qfs_inode_attr_locked(fs, inode, &st);
@@ -73,7 +75,8 @@ int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit
   int error = qfs_control_key_list(fs->control, node, key, after, limit, &rows, out_more);
   if (error != 0)
     return error;
-  /* Under their names here: the same key elsewhere is another inode. */
+  /* Give each entry a key below .quorumfs, so that it is not confused with the inode of the real
+   * file. */
   GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   for (guint i = 0; i < rows->len; i++) {
     QfsRecord *entry = qfs_record_copy(rows->pdata[i]);
@@ -81,7 +84,7 @@ int qfs_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit
     char *path = g_strconcat(dir->key, "/", slash != NULL ? slash + 1 : entry->key, NULL);
     g_free(entry->key);
     entry->key = path;
-    entry->number = 0; /* that of the place is told */
+    entry->number = 0; /* With no file number, the inode number is derived from the path. */
     g_ptr_array_add(entries, entry);
   }
   *out_entries = entries;

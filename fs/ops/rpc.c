@@ -1,6 +1,9 @@
-/* rpc.c - `quorumfs put` and `delete` (fs/control/rpc.c) as the kernel comes to see them: the name
- * gets another inode, as if a file had been renamed over it, so that who has the old value open, or
- * is opening it, reads that to its end (fs/inode/unlinked.h).
+/* rpc.c - keeps the kernel's view consistent during `quorumfs put` and `quorumfs delete`
+ * (fs/control/rpc.c).
+ *
+ * After a put, the name gets a new inode, as if another file had been renamed over it. A process
+ * that has the old value open, or is opening it, can therefore read that value to its end
+ * (fs/inode/unlinked.h).
  */
 #include "fs/fuse/notify.h"
 #include "fs/inode/links.h"
@@ -11,7 +14,7 @@
 #include "fs/multihost/validity.h"
 #include "fs/ops/control.h"
 
-/* --- before: the file is held, and its bytes are kept --- */
+/* --- Before the change: block the inode and pin its data --- */
 
 static void run_rpc(QfsCall *call);
 
@@ -34,12 +37,12 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   call->data = data;
   if (error != 0)
     qfs_call_reply_errno(call, error);
-  else /* the kernel forgets what was changed before the answer is given */
+  else /* Reply only after the changed file has been dropped from the kernel's caches. */
     qfs_notify_fence(fs->notify, answer, call);
 }
 
-/* The kernel may come to know the file while it is replaced: it has an inode from now on, which is
- * held. */
+/* Creates an inode for the file that is about to be replaced, so that it can be blocked. The
+ * kernel might look the file up during the change. */
 static void file_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status == QFS_OK) {
@@ -51,7 +54,8 @@ static void file_found(QfsCall *call, QfsRequest *request) {
   run_rpc(call);
 }
 
-/* Lock held; TRUE: released, and the call runs again. */
+/* Blocks the inode of the file that is about to change and pins its version, fetching the record
+ * first if necessary. Returns TRUE if fs->lock was released and the call will run again. */
 static gboolean hold_file_unlock(QfsCall *call, QfsInode *inode) {
   if (inode == NULL && !call->got) {
     g_mutex_unlock(&call->fs->lock);
@@ -103,16 +107,18 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   run_rpc(call);
 }
 
-/* --- after: names are forgotten --- */
+/* --- After the change: invalidate the name --- */
 
-/* Is it the file that `quorumfs copy` gave another name? */
+/* Returns TRUE if `request` is a successful LINK, sent by `quorumfs copy`, that added a name to
+ * this inode's file. */
 static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
   return request != NULL && request->type == QFS_REQUEST_LINK && request->status == QFS_OK &&
          inode->record != NULL && inode->record->number == request->record->number;
 }
 
-/* On a shared store the inode at the key may be of another file. The listener hears of a change
- * whose outcome is unknown. */
+/* Updates the inodes of a multi-host store after an rpc change. The inode is found by file
+ * number, because the inode at the key may belong to another file. A change with an unknown
+ * outcome only marks the key, since the change listener will report it if it takes effect. */
 static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
   qfs_coherence_mark_locked(fs, key);
   if (request == NULL || request->status != QFS_OK || request->superseded)
@@ -136,7 +142,8 @@ static GSList *changed_shared_locked(QfsFs *fs, const char *key, const QfsReques
 
 void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
   QfsFs *fs = data;
-  gboolean own = *key == '/'; /* the file's, of a file with several names */
+  /* A key that begins with a slash is internal, such as the key of a hard-linked file. */
+  gboolean own = *key == '/';
   if (fs == NULL || (own && !qfs_key_is_in(key, QFS_LINK_DIR)))
     return;
   GSList *pins = NULL;
@@ -148,7 +155,8 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
   if (fs->is_shared) {
     pins = changed_shared_locked(fs, key, request);
   } else if (inode != NULL && inode->pending) {
-    /* No page of it is cached. It goes on as what was put, unless that is somebody else's. */
+    /* A file that is not stored yet has no cached pages. Its inode now represents the value that
+     * was put, unless that value belongs to another user. */
     qfs_notify_attr(fs->notify, inode->ino);
     qfs_inode_clear_debts_locked(fs, inode);
     qfs_inode_settle_pending_locked(fs, inode);
@@ -166,7 +174,7 @@ void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) 
     inode->known = QFS_KNOWN_NOTHING;
     inode->changes++;
     qfs_notify_attr(fs->notify, inode->ino);
-    qfs_names_drop_link_locked(fs, key); /* it may not be a link any more */
+    qfs_names_drop_link_locked(fs, key); /* The name may no longer be a hard link. */
   }
   g_mutex_unlock(&fs->lock);
   qfs_fs_drop_pins(fs, pins);

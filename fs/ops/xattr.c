@@ -1,6 +1,9 @@
-/* xattr.c - extended attributes. Those in the table below are virtual: computed when asked for,
- * never listed, never stored. All names that begin with "user.quorumfs." are theirs; a record holds
- * the others (xattr_stored.c). */
+/* xattr.c - the FUSE operations on extended attributes, and ioctl.
+ *
+ * Names that begin with "user.quorumfs." are reserved for the virtual attributes in the table
+ * below. Those attributes are computed on request, and are never listed or stored. All other
+ * attributes are stored in the file's record (xattr_stored.c).
+ */
 #include "fs/file/handle.h"
 #include "fs/ops/control.h"
 #include "fs/ops/read_version.h"
@@ -11,29 +14,34 @@
 #define OWN_PREFIX "user.quorumfs."
 
 typedef struct {
-  const char *name; /* behind the prefix */
-  /* One of the two is set. Results are newly allocated; NULL: the file has no such attribute. */
+  const char *name; /* The attribute's name without OWN_PREFIX. */
+  /* Computes the attribute from the file's record. Exactly one of of_record and of_key is set.
+   * Both return a newly allocated string, or NULL if the file does not have the attribute. */
   char *(*of_record)(const QfsRecord *record);
-  /* Of the key, without its record; blocks on replicas. Or NULL. */
+  /* Computes the attribute from the file's key alone. This function may block while it reads
+   * replicas. */
   char *(*of_key)(QfsFs *fs, const char *key);
 } Virtual;
 
-/* ---- what they say ---- */
+/* --- Values of the virtual attributes --- */
 
 static char *timestamp_of(const QfsRecord *record) {
   return g_strdup_printf("%" G_GUINT64_FORMAT, record->timestamp);
 }
 
-/* Versions of a key with the same text are the same, byte for byte and attribute for attribute. */
+/* Returns a version identifier. Two versions of a key with the same identifier have identical
+ * data and attributes. */
 static char *version_of(const QfsRecord *record) {
   QfsRecord seen = *record;
   g_autoptr(GBytes) none = qfs_bytes_none();
-  seen.spans = none; /* a join of patches changes them, and nothing else */
+  /* Ignore the spans, because compacting patches changes them without changing the file. */
+  seen.spans = none;
   return g_strdup_printf("%" G_GUINT64_FORMAT "-%016" G_GINT64_MODIFIER "x", record->timestamp,
                          qfs_record_version_digest(&seen));
 }
 
-/* Of values only: a directory keeps a timestamp in this field (record.h). */
+/* Returns the digest of a regular file, or NULL for other file types. A directory uses the
+ * digest field for a timestamp (storage/record/record.h). */
 static char *digest_of(const QfsRecord *record) {
   if (record->kind != QFS_KIND_VALUE)
     return NULL;
@@ -52,13 +60,16 @@ static char *birthtime_of(const QfsRecord *record) {
 
 static gboolean get_record(QfsReplica *reader, gpointer data, GError **error) {
   QfsRecord **record = data;
-  g_autofree char *key = g_steal_pointer(&(*record)->key); /* what is asked for */
+  /* On entry, the record only carries the key to look up. */
+  g_autofree char *key = g_steal_pointer(&(*record)->key);
   qfs_record_unref(*record);
   *record = NULL;
   return reader->ops->record_get(reader, key, record, error);
 }
 
-/* "1=TIMESTAMP", "=deleted:TIMESTAMP", "=none", "=down", "=failed". */
+/* Appends one node's state of `key` to `text`, as "NODE=" followed by a timestamp,
+ * "deleted:TIMESTAMP", "none", "down" or "failed". A node that is not one of the key's replicas
+ * is listed only if it has a record. */
 static void append_node(QfsFs *fs, GString *text, guint node, const char *key, gboolean is_holder) {
   QfsEngine *engine = fs->engine;
   g_autoptr(QfsRecord) record = qfs_record_new(key);
@@ -100,7 +111,7 @@ static const Virtual *find(const char *name) {
   return NULL;
 }
 
-/* ---- get ---- */
+/* --- GETXATTR and LISTXATTR --- */
 
 static void reply_value(QfsCall *call, const char *value) {
   gsize len = value != NULL ? strlen(value) : 0;
@@ -125,7 +136,8 @@ static void got_record(QfsCall *call, QfsRequest *request) {
     return;
   }
   g_autoptr(QfsRecord) record = request->record != NULL ? qfs_record_ref(request->record) : NULL;
-  if (request->status == QFS_NOT_FOUND) { /* removed meanwhile: fs/inode/unlinked.h O4 */
+  /* The file was removed after the caller resolved its name, so use its last cached record. */
+  if (request->status == QFS_NOT_FOUND) {
     g_mutex_lock(&call->fs->lock);
     record = call->inode->record != NULL ? qfs_record_ref(call->inode->record) : NULL;
     g_mutex_unlock(&call->fs->lock);
@@ -139,9 +151,10 @@ static void run_getxattr(QfsCall *call) {
   const Virtual *attribute = find(call->name);
   g_mutex_lock(&fs->lock);
   const QfsInode *inode = call->inode;
-  const gboolean former = inode->key == NULL && inode->record != NULL; /* fs/inode/unlinked.h O4 */
+  /* A detached inode reports the attributes of its last version. */
+  const gboolean former = inode->key == NULL && inode->record != NULL;
   g_autoptr(QfsRecord) last = former ? qfs_record_ref(inode->record) : NULL;
-  /* Not yet published: there is no such version. */
+  /* A file that is not stored yet has no version to describe. */
   g_autofree char *key = inode->pending ? NULL : g_strdup(former ? last->key : inode->key);
   g_mutex_unlock(&fs->lock);
   if (attribute->of_key == replicas_of && qfs_engine_is_shared(fs->engine)) {
@@ -186,9 +199,10 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size) {
   qfs_stored_getxattr(req, ino, NULL, size);
 }
 
-/* ---- of an open file ---- */
+/* --- IOCTL --- */
 
-/* 0 or an errno. */
+/* Fills *out with the version that the handle has read (read_version.h). Returns 0 or an errno
+ * value. */
 static int tell_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) {
   g_mutex_lock(&fs->lock);
   const gboolean several = handle->seen_more;
@@ -210,7 +224,7 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void 
   if ((flags & FUSE_IOCTL_DIR) == 0 && qfs_copy_ioctl(req, qfs_handle_of(fi), command, in, in_size))
     return;
   QfsReadVersion version;
-  int error = ENOSYS; /* the kernel says ENOTTY */
+  int error = ENOSYS; /* The kernel translates ENOSYS to ENOTTY. */
   if ((flags & FUSE_IOCTL_DIR) == 0 && command == QFS_IOCTL_READ_VERSION &&
       out_size >= sizeof version)
     error = tell_read_version(fuse_req_userdata(req), qfs_handle_of(fi), &version);
@@ -220,7 +234,7 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned int command, void 
     fuse_reply_ioctl(req, 0, &version, sizeof version);
 }
 
-/* ---- set ---- */
+/* --- SETXATTR and REMOVEXATTR --- */
 
 static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
                         size_t size, int flags) {

@@ -1,10 +1,11 @@
-/* xattr_stored.c - extended attributes that a record holds: all that are not virtual, POSIX ACLs
- * among them.
+/* xattr_stored.c - the extended attributes that are stored in a file's record, including POSIX
+ * ACLs.
  *
- * A change reads the record's list and replaces it whole (QFS_ATTR_XATTRS); while it is under way
- * the inode is blocked (fs/inode/inode.h I4), so that no other change of the list comes in between. Other
- * changes of the file keep its list.
- * Threading: any session thread.
+ * A change reads the record's list of attributes and replaces the whole list (QFS_ATTR_XATTRS).
+ * The inode is blocked meanwhile, so that no other change of the list can intervene. Other
+ * changes of the file preserve the list.
+ *
+ * Threading: any session thread may call these functions.
  */
 #include "fs/ops/xattr_stored.h"
 #include "fs/inode/unlinked.h"
@@ -18,7 +19,8 @@
 #define ATTEMPTS_MAX 16
 #define GROUPS_MAX 1024
 
-/* The newest list; FALSE: the engine must be asked first. Referenced, NULL: none. Lock held. */
+/* Stores a new reference to the inode's current list of extended attributes in *out, or NULL if
+ * it has none. Returns FALSE if the record must first be fetched from the engine. */
 static gboolean list_locked(QfsInode *inode, GBytes **out) {
   *out = NULL;
   if (inode->control)
@@ -48,7 +50,8 @@ static void got_record(QfsCall *call, QfsRequest *request) {
   qfs_call_run(call);
 }
 
-/* Lock held; TRUE: released, and the call runs again. */
+/* Gets the inode's list of extended attributes, fetching the record first if necessary. Returns
+ * TRUE if fs->lock was released and the call will run again. */
 static gboolean get_first_unlock(QfsCall *call, GBytes **out) {
   if (list_locked(call->inode, out) || call->got)
     return FALSE;
@@ -65,10 +68,10 @@ static gboolean is_supported(const char *name) {
          strcmp(name, QFS_ACL_DEFAULT) == 0;
 }
 
-/* --- get and list --- */
+/* --- Getting and listing attributes --- */
 
-/* Without SELinux the kernel asks us for labels: `ls -l` for each file, unless it hears that there
- * are none at all. */
+/* Returns TRUE for the name of the SELinux label. Without SELinux, the kernel forwards label
+ * requests to the daemon. `ls -l` asks for the label of every file unless it gets EOPNOTSUPP. */
 static gboolean is_label(const char *name) {
   return name != NULL && strcmp(name, "security.selinux") == 0;
 }
@@ -113,8 +116,8 @@ static void run_get(QfsCall *call) {
   qfs_call_end(call);
 }
 
-/* `name` NULL: all names. The usual case is answered without a call: the kernel asks for
- * security.capability at each O_TRUNC. */
+/* The common case is served from the cached record without allocating a QfsCall, because the
+ * kernel asks for security.capability at every open with O_TRUNC. */
 void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space) {
   QfsFs *fs = fuse_req_userdata(req);
   g_autoptr(GBytes) list = NULL;
@@ -124,7 +127,8 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
   }
   g_mutex_lock(&fs->lock);
   QfsInode *inode = qfs_inode_get_locked(fs, ino);
-  /* The kernel asks for capabilities by itself, of a file that it has opened before. */
+  /* The kernel itself asks for security.capability, on a file that it has already opened, so the
+   * record need not be validated again. */
   const gint64 since_us =
       g_strcmp0(name, QFS_XATTR_CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
   if (inode != NULL && inode->blocked == 0 &&
@@ -147,7 +151,7 @@ void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize
     qfs_coherence_run(call);
 }
 
-/* --- set and remove --- */
+/* --- Setting and removing attributes --- */
 
 static void changed(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
@@ -166,7 +170,8 @@ static void changed(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-/* Of the further groups. It reads /proc, which takes longer than a put. */
+/* Returns TRUE if `gid` is one of the caller's supplementary groups. This reads /proc, which
+ * takes longer than a write to the store. */
 static gboolean is_in_group(const QfsCall *call, gid_t gid) {
   g_autofree gid_t *groups = g_new(gid_t, GROUPS_MAX);
   int n = fuse_req_getgroups(call->req, GROUPS_MAX, groups);
@@ -176,7 +181,8 @@ static gboolean is_in_group(const QfsCall *call, gid_t gid) {
   return found;
 }
 
-/* An access list changes the mode, too, and is not kept if that says it all. Lock held. */
+/* Adds to `request` the mode change that a new access ACL implies. Sets *value to NULL if the
+ * mode expresses the ACL completely, so that the ACL is not stored. Returns 0 or EINVAL. */
 static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **value, gsize len) {
   const QfsAttr *attr = &call->inode->record->attr;
   mode_t mode = attr->mode;
@@ -213,7 +219,8 @@ static void run_change(QfsCall *call) {
   int error = is_acl ? apply_acl_locked(call, request, &value, len) : 0;
   if (error == 0)
     error = qfs_xattrs_change(list, call->name, value, len, call->flags, &request->data);
-  if (is_acl && value == NULL && error == ENODATA) { /* there was none: the mode changes alone */
+  /* The file had no ACL to remove, so only the mode changes. */
+  if (is_acl && value == NULL && error == ENODATA) {
     error = 0;
     request->data = list != NULL ? g_bytes_ref(list) : g_bytes_new_static("", 0);
   }
@@ -257,7 +264,7 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
   qfs_call_start_change(call, qfs_coherence_run);
 }
 
-/* --- what a write takes away --- */
+/* --- Removing file capabilities before a write --- */
 
 static void dropped(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;

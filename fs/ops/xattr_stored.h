@@ -1,5 +1,8 @@
-/* xattr_stored.h - extended attributes that a record holds; see xattr_stored.c. Each answers the
- * request. */
+/* xattr_stored.h - the extended attributes that are stored in a file's record.
+ *
+ * The get, set and remove functions reply to the FUSE request, immediately or later, with the
+ * result or an errno value. Any session thread may call them, without holding fs->lock.
+ */
 #pragma once
 
 #include "fs/file/handle.h"
@@ -8,13 +11,17 @@
 
 G_BEGIN_DECLS
 
-/* name NULL: the names of all. */
+/* Serves GETXATTR, or LISTXATTR if `name` is NULL. `space` is the size of the caller's buffer; 0
+ * asks only for the required size. */
 void qfs_stored_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, gsize space);
+/* Serves SETXATTR. `flags` may contain XATTR_CREATE or XATTR_REPLACE. */
 void qfs_stored_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,
                          gsize len, int flags);
+/* Serves REMOVEXATTR. */
 void qfs_stored_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
-/* Before a WRITE through a direct handle: the kernel takes file capabilities away only where it
- * caches pages. Lock held; TRUE: released, and the call runs again. */
+/* Removes the file's capabilities before a WRITE that bypasses the page cache, because the
+ * kernel does so only for cached writes. Returns TRUE if fs->lock was released and the call will
+ * run again, or FALSE if there is nothing to remove and the lock is still held. */
 gboolean qfs_stored_drop_capability_unlock(QfsCall *call);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* acl.c - see acl.h. */
+/* acl.c - evaluates and inherits POSIX ACLs, and keeps them consistent with the file mode. */
 #include "fs/util/acl.h"
 #include "storage/record/xattrs.h"
 
@@ -9,7 +9,7 @@
 
 enum { USER_OBJ = 0x01, USER = 0x02, GROUP_OBJ = 0x04, GROUP = 0x08, MASK = 0x10, OTHER = 0x20 };
 
-/* All little-endian. */
+/* One entry of an encoded ACL. All fields are little-endian. */
 typedef struct {
   guint16 tag;
   guint16 perm;
@@ -43,7 +43,8 @@ static void set_perm(Entry *entry, guint perm) {
   entry->perm = GUINT16_TO_LE((guint16)(perm & 7u));
 }
 
-/* The entry that the group bits of the mode stand for: the mask, else the owning group. */
+/* Returns the ACL entry that corresponds to the group bits of the mode. That is the mask if
+ * there is one, and otherwise the owning group. */
 static Entry *group_class(Acl *acl, gsize n) {
   Entry *group = NULL;
   for (gsize i = 0; i < n; i++) {
@@ -80,8 +81,8 @@ gboolean qfs_acl_to_mode(const void *value, gsize len, mode_t *mode) {
   return plain;
 }
 
-/* The kernel's order (posix_acl_permission): the named user, then whichever of the groups allows
- * it, then the others. */
+/* Entries are checked in the same order as in the kernel's posix_acl_permission: the named user,
+ * then any matching group that grants the access, then the entry for others. */
 gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guint want,
                         QfsAclIsMember is_member, gconstpointer user_data) {
   g_autofree Acl *acl = copy(value, len);
@@ -123,12 +124,13 @@ GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode) {
   if (group != NULL)
     set_perm(group, mode >> 3);
   GBytes *list = NULL;
-  /* of the same length: it fits */
+  /* This cannot exceed the size limit, because the ACL keeps its length. */
   qfs_xattrs_change(xattrs, QFS_ACL_ACCESS, acl, len, QFS_XATTR_SET, &list);
   return list;
 }
 
-/* A class of the list and of the mode: both allow what each did. */
+/* Restricts both an ACL entry and the three mode bits at `shift` to the permissions that they
+ * have in common. */
 static void meet(Entry *entry, guint shift, mode_t *mode) {
   guint both = perm_of(entry) & (*mode >> shift);
   set_perm(entry, both);

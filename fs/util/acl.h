@@ -1,9 +1,11 @@
-/* acl.h - POSIX access control lists, as they are in extended attributes; see acl(5).
+/* acl.h - POSIX access control lists in their extended attribute encoding; see acl(5).
  *
- * The kernel checks permissions by them (FUSE_CAP_POSIX_ACL, default_permissions) and leaves to us
- * what keeps them and the mode in step: POSIX 1003.1e draft 17, as in the kernel's fs/posix_acl.c.
+ * The kernel checks permissions against the ACLs (FUSE_CAP_POSIX_ACL, default_permissions), but
+ * the file system must keep each ACL consistent with the file's mode. These functions follow
+ * POSIX 1003.1e draft 17, as the kernel's fs/posix_acl.c does.
  *
- * Pure functions, any thread.
+ * The functions are pure, cannot fail, and may be called from any thread. The caller owns a
+ * returned GBytes.
  */
 #pragma once
 
@@ -15,19 +17,24 @@ G_BEGIN_DECLS
 #define QFS_ACL_ACCESS "system.posix_acl_access"
 #define QFS_ACL_DEFAULT "system.posix_acl_default"
 
+/* Returns TRUE if `value` has the length and version of an encoded ACL. The entries are not
+ * checked. */
 gboolean qfs_acl_is_valid(const void *value, gsize len);
-/* The permission bits that a valid access list stands for replace those of *mode. TRUE: it says no
- * more than the mode does, and is not to be kept. */
+/* Replaces the permission bits of *mode with those that a valid access ACL implies. Returns TRUE
+ * if the mode expresses the whole ACL, which then need not be stored. */
 gboolean qfs_acl_to_mode(const void *value, gsize len, mode_t *mode);
-/* Has a user who does not own the file all of the permissions `want` (4 read, 2 write, 1 search) by
- * a valid list? `gid`: the file's group. `is_member` tells which groups the user is in. */
+/* Callback that returns TRUE if the user whose access is being checked belongs to group `gid`. */
 typedef gboolean (*QfsAclIsMember)(gid_t gid, gconstpointer user_data);
+/* Returns TRUE if a valid ACL grants all permissions in `want` (4 read, 2 write, 1 execute or
+ * search) to user `uid`, who must not own the file. `gid` is the file's group. */
 gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guint want,
                         QfsAclIsMember is_member, gconstpointer user_data);
-/* What becomes of the attributes `xattrs` of a file by chmod to `mode`: a list, NULL: they stay. */
+/* Returns a copy of the extended attributes `xattrs` whose access ACL is updated for a chmod to
+ * `mode`. Returns NULL if there is no ACL to update. */
 GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode);
-/* Attributes of something made in a directory with the attributes `dir`, and its mode: by the
- * default list, or by the umask if there is none. NULL: none. */
+/* Computes the ACLs and mode of a new file in a directory whose extended attributes are `dir`.
+ * *mode is restricted by the directory's default ACL, or by `umask` if it has none. Returns the
+ * new file's extended attributes, or NULL if it gets none. */
 GBytes *qfs_acl_inherit(GBytes *dir, mode_t umask, mode_t *mode);
 
 G_END_DECLS

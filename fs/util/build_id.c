@@ -1,4 +1,4 @@
-/* build_id.c - see build_id.h. */
+/* build_id.c - reads the GNU build id from the ELF notes of the running program. */
 #include "fs/util/build_id.h"
 
 #include <elf.h>
@@ -7,9 +7,10 @@
 
 #define BYTES_TOLD 6
 
-/* The note NT_GNU_BUILD_ID of one segment; names and descriptions are padded to 4 bytes. */
+/* Searches one ELF note segment for NT_GNU_BUILD_ID, and returns the id in hexadecimal or NULL.
+ * The name and descriptor of each note are padded to 4 bytes. */
 static char *find_in(const guint8 *note, const guint8 *end) {
-  while (end - note >= (gssize)sizeof(ElfW(Nhdr))) { /* padding may lead beyond the end */
+  while (end - note >= (gssize)sizeof(ElfW(Nhdr))) { /* Padding may move `note` past `end`. */
     const ElfW(Nhdr) *header = (const void *)note;
     const guint8 *name = note + sizeof *header, *id = name + ((header->n_namesz + 3) & ~3U);
     if (header->n_type == NT_GNU_BUILD_ID && header->n_namesz == sizeof "GNU" &&
@@ -24,7 +25,7 @@ static char *find_in(const guint8 *note, const guint8 *end) {
   return NULL;
 }
 
-/* The first object that is told is the program itself. */
+/* Callback for dl_iterate_phdr. It stops after the first object, which is the program itself. */
 static int look_at(struct dl_phdr_info *object, size_t size, void *data) {
   char **out = data;
   for (guint i = 0; i < object->dlpi_phnum && *out == NULL; i++) {

@@ -1,13 +1,13 @@
-/* build_id.h - which build of the program is running: two that differ in anything have different
- * ids. Any thread. */
+/* build_id.h - identifies the build of the running program. Builds that differ in any way have
+ * different ids. The function cannot fail and may be called from any thread. */
 #pragma once
 
 #include <glib.h>
 
 G_BEGIN_DECLS
 
-/* The first 12 hexadecimal digits of what the linker noted in the program; "unknown" where it noted
- * nothing. Newly allocated. */
+/* Returns the first 12 hexadecimal digits of the build id that the linker recorded, or "unknown"
+ * if there is none. The caller frees the result. */
 char *qfs_build_id(void);
 
 G_END_DECLS

@@ -1,7 +1,8 @@
-/* copy_message.c - see copy_message.h. */
+/* copy_message.c - encodes and decodes the messages of `quorumfs copy` as GVariants. */
 #include "fs/util/copy_message.h"
 
-#define PROTOCOL 0x71630001u /* raise it when the form or the meaning changes */
+/* Protocol version. Increment it when the format or meaning of a message changes. */
+#define PROTOCOL 0x71630001u
 #define RECORD_TYPE "(ayuttttuuuttxxxxayay)"
 #define RECORD_FORMAT "(^ayuttttuuuttxxxx@ay@ay)"
 #define MESSAGE_TYPE "(uuuayayayttba" RECORD_TYPE "ay)"
@@ -37,7 +38,8 @@ GBytes *qfs_copy_message_encode(const QfsCopyMessage *message) {
   return g_variant_get_data_as_bytes(variant);
 }
 
-/* A copy, so that a record does not keep a whole page in memory. */
+/* Copies the bytes of `variant` into *field. Sharing them would let one record keep the whole
+ * message in memory. */
 static void decode_bytes(GVariant *variant, GBytes **field) {
   if (g_variant_get_size(variant) == 0)
     return;

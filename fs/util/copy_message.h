@@ -1,10 +1,13 @@
-/* copy_message.h - what `quorumfs copy` and a daemon say to each other through .quorumfs/copy.
+/* copy_message.h - the messages that `quorumfs copy` and a daemon exchange through
+ * .quorumfs/copy.
  *
- * One open handle carries one request at a time. The client writes a request, and reads the answer
- * from offset 0; the first read carries the request out. A handle that is open for reading only, as
- * on a read-only mount, sends by QFS_IOCTL_COPY_ASK, and can change nothing.
+ * An open handle carries one request at a time. The client writes a request and reads the reply
+ * from offset 0, and the first read executes the request. A read-only handle, as on a read-only
+ * mount, sends its requests with the ioctl QFS_IOCTL_COPY_ASK and cannot change anything.
  *
- * Both directions have one form, a serialised GVariant. Pure functions, any thread.
+ * Requests and replies have the same format, a serialised GVariant.
+ *
+ * The functions are pure and may be called from any thread. Only decoding can fail.
  */
 #pragma once
 
@@ -14,8 +17,9 @@
 
 G_BEGIN_DECLS
 
-#define QFS_COPY_PIECE (16 * QFS_CHUNK_SIZE) /* bytes of one READ or STAGE at most */
-#define QFS_COPY_PAGE 256                    /* records of one LIST at most */
+/* Maximum data size of one READ or STAGE request, in bytes. */
+#define QFS_COPY_PIECE (16 * QFS_CHUNK_SIZE)
+#define QFS_COPY_PAGE 256 /* Maximum number of records in the reply to a LIST request. */
 #define QFS_COPY_REQUEST_MAX (2 * QFS_COPY_PIECE)
 
 typedef struct {
@@ -24,43 +28,62 @@ typedef struct {
 } QfsCopyAsk;
 #define QFS_IOCTL_COPY_ASK _IOW('q', 2, QfsCopyAsk)
 
-/* The fields of the request -> those of the answer. */
+/* The types of request. Each comment names the fields of QfsCopyMessage that the request and its
+ * reply use. */
 typedef enum {
-  QFS_COPY_BEGIN, /* the mount stores the times of its directories -> records: the root */
-  /* key: qfs_dir_text; key2: after this name, or ""
-   * -> records, with tombstones; flag: more follow */
+  /* Makes the mount store the times of its directories. The reply has the root directory in
+   * `records`. */
+  QFS_COPY_BEGIN,
+  /* Lists the directory `key` (see qfs_dir_text), starting after the name `key2`, which may be
+   * "". The reply has the entries in `records`, including tombstones, and sets `flag` if more
+   * follow. */
   QFS_COPY_LIST,
-  QFS_COPY_GET,  /* key -> records: the file. READ and SEEK mean this version from now on */
-  QFS_COPY_LOOK, /* as GET, but READ and SEEK keep their version */
-  QFS_COPY_READ, /* offset, length -> data */
-  QFS_COPY_SEEK, /* offset; flag: for a hole -> offset */
-  /* The following ones need a handle that is open for writing. */
-  QFS_COPY_STAGE, /* key, offset, data; flag: it is the first piece of a value */
-  /* QFS_WRITE_IMPORT. key, path, records: the version; flag: its bytes were staged
-   * -> records: what is there now; flag: it was there before */
+  /* Returns the file `key` in `records`, and selects that version for later READ and SEEK
+   * requests. */
+  QFS_COPY_GET,
+  QFS_COPY_LOOK, /* Works like GET, but does not change the version that READ and SEEK use. */
+  /* Reads `length` bytes at `offset` of the selected version. The reply has them in `data`. */
+  QFS_COPY_READ,
+  /* Finds the next data from `offset` on, or the next hole if `flag` is set. The reply has the
+   * position in `offset`. */
+  QFS_COPY_SEEK,
+  /* The remaining requests need a handle that is open for writing. */
+  /* Stages `data` at `offset` of a new value for `key`. `flag` marks the first piece of the
+   * value. */
+  QFS_COPY_STAGE,
+  /* Imports the version in `records` at `key` and `path` (QFS_WRITE_IMPORT). `flag` means that
+   * its data was staged. The reply has the current version in `records`, and sets `flag` if that
+   * version was already there. */
   QFS_COPY_IMPORT,
-  /* QFS_LINK_IMPORT. key, path: the new name; key2: a present one; records: the file, with the
-   * timestamp of the new name -> as IMPORT */
+  /* Imports a hard link at `key` and `path` to the existing name `key2` (QFS_LINK_IMPORT).
+   * `records` holds the file, with the timestamp of the new name. The reply is the same as for
+   * IMPORT. */
   QFS_COPY_LINK,
+  /* Waits until the imported data is durable. */
   QFS_COPY_SYNC,
 } QfsCopyVerb;
 
-/* Any pointer may be NULL for encoding; none is after decoding. */
+/* A request or reply. Any pointer may be NULL when the message is encoded, but none is NULL
+ * after decoding. */
 typedef struct {
-  guint32 verb;  /* QfsCopyVerb */
-  guint32 error; /* of an answer: 0 or an errno */
+  guint32 verb;  /* A QfsCopyVerb. */
+  guint32 error; /* In a reply, 0 for success or an errno value. */
   char *key, *key2;
-  char *path; /* what watchers are told for `key`; "": not known */
+  char *path; /* The path that is reported to watchers for `key`, or "" if unknown. */
   guint64 offset, length;
   gboolean flag;
-  GPtrArray *records; /* QfsRecord, without object, spans, seq and nlink */
+  /* Array of QfsRecord. The fields object, spans, seq, birth and nlink are not transmitted. */
+  GPtrArray *records;
   GBytes *data;
 } QfsCopyMessage;
 
+/* Serialises a message. The caller owns the result. */
 GBytes *qfs_copy_message_encode(const QfsCopyMessage *message);
-/* NULL: the bytes are no message of this version of the protocol, or a record is not sound. */
+/* Decodes a message. Returns NULL if the bytes are not a message of this protocol version or
+ * contain an invalid record. */
 QfsCopyMessage *qfs_copy_message_decode(GBytes *bytes);
-void qfs_copy_message_free(QfsCopyMessage *message); /* a decoded one; accepts NULL */
+/* Frees a message that qfs_copy_message_decode returned. Accepts NULL. */
+void qfs_copy_message_free(QfsCopyMessage *message);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsCopyMessage, qfs_copy_message_free)
 
 G_END_DECLS

@@ -1,3 +1,4 @@
+/* errno_map.c - converts each QfsStatus to its errno value. */
 #include "fs/util/errno_map.h"
 
 #include <errno.h>

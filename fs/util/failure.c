@@ -1,4 +1,4 @@
-/* failure.c - see failure.h. */
+/* failure.c - builds explanations of failed requests from the status of the engine. */
 #include "fs/util/failure.h"
 
 #include "fs/util/errno_map.h"
@@ -34,7 +34,8 @@ char *qfs_failure_space_recipe(const QfsSharedStatus *shared) {
                          shared->revision);
 }
 
-/* NULL: the engine knows nothing more. */
+/* Returns a newly allocated description of the likely cause of `status` in a multi-host store,
+ * or NULL if the engine knows none. */
 static char *find_cause(const QfsSharedStatus *shared, QfsStatus status) {
   if (status == QFS_IO && shared->lost_locks > 0)
     return g_strdup("this host lost a lock, and writes nothing until that is released");
@@ -52,7 +53,8 @@ static gint by_room(gconstpointer a, gconstpointer b) {
   return (x < y) - (x > y);
 }
 
-/* NULL: they keep nothing. */
+/* Returns a newly allocated message that lists the largest named snapshots, or NULL if named
+ * snapshots use no space. */
 static char *name_snapshots(const QfsEngineStatus *status) {
   if (status->moments == NULL || status->snapshots_room == 0)
     return NULL;

@@ -1,4 +1,5 @@
-/* failure.h - why a request failed, in words, with the way out. Any thread. */
+/* failure.h - messages that explain why a request failed and what the user can do about it. The
+ * functions cannot fail and may be called from any thread. */
 #pragma once
 
 #include "cluster/engine.h"
@@ -7,11 +8,13 @@ G_BEGIN_DECLS
 
 #define QFS_NO_REPLICAS "does not apply to a store in etcd, which keeps the replicas itself"
 
-/* What `error` (an errno) means in a shared store; static. NULL: it speaks for itself. */
+/* Returns a static explanation of the errno value `error` in a multi-host store, or NULL if the
+ * error needs no explanation. */
 const char *qfs_failure_explain_shared(int error);
-/* For the log, with what the engine knows of the cause; newly allocated. */
+/* Returns a description of `status` for the log, including what the engine knows about the
+ * cause. The caller frees the result. */
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status);
-/* The commands that give etcd its space back, one line for a shell; newly allocated. */
+/* Returns a shell command line that reclaims space in etcd. The caller frees the result. */
 char *qfs_failure_space_recipe(const QfsSharedStatus *shared);
 
 G_END_DECLS

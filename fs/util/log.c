@@ -1,4 +1,4 @@
-/* log.c - see log.h. */
+/* log.c - the log handlers, which send messages to standard error, the system log or a file. */
 #define FUSE_USE_VERSION 314
 #include "fs/util/log.h"
 #include "fs/util/log_file.h"
@@ -14,14 +14,14 @@
 
 #define FLUSH_US G_USEC_PER_SEC
 
-static gint to_system;   /* atomic */
-static gboolean verbose; /* constant */
-static char *mount;      /* constant; NULL: not known */
-static QfsLogFile *file; /* constant; NULL: none */
-static GMutex lock;      /* protects what follows */
-static GQueue kept;      /* of char *: the latest lines */
+static gint to_system;   /* Nonzero once messages go to the system log. Atomic. */
+static gboolean verbose; /* Constant after qfs_log_init. */
+static char *mount;      /* The mount point, or NULL if unknown. Constant after qfs_log_init. */
+static QfsLogFile *file; /* The log file, or NULL if none. Constant after qfs_log_open. */
+static GMutex lock;      /* Protects the variables below. */
+static GQueue kept;      /* The most recent log lines, as strings. */
 static char *last_fault;
-static gint64 last_fault_us; /* 0: all were refusals */
+static gint64 last_fault_us; /* Time of the latest warning or error, or 0 if there was none. */
 
 static int priority_of(GLogLevelFlags level) {
   if (level & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL))
@@ -56,7 +56,7 @@ static void keep(const char *line, gboolean is_fault, gboolean is_refusal, gint6
   g_free(oldest);
 }
 
-/* FALSE: there is no journal. `key` may be NULL. */
+/* Sends a message to systemd's journal. Returns FALSE if there is no journal. `key` may be NULL. */
 static gboolean put_in_journal(int priority, const char *text, const char *key) {
   const char level[] = {(char)('0' + priority), '\0'};
   const guint64 number =
@@ -74,7 +74,7 @@ static gboolean put_in_journal(int priority, const char *text, const char *key) 
   return g_log_writer_journald(G_LOG_LEVEL_MESSAGE, fields, count, NULL) == G_LOG_WRITER_HANDLED;
 }
 
-/* `text` is one line; `key` may be NULL. */
+/* Sends the single line `text` to every active log destination. `key` may be NULL. */
 static void put(int priority, const char *text, const char *key, gboolean is_refusal) {
   const gint64 now_us = g_get_real_time();
   g_autoptr(GDateTime) now = g_date_time_new_from_unix_local(now_us / G_USEC_PER_SEC);
@@ -109,7 +109,7 @@ static GLogWriterOutput write_log(GLogLevelFlags level, const GLogField *fields,
   g_autofree char *line = g_strdup(message);
   g_strdelimit(line, "\n\r\t", ' ');
   put(priority_of(level), g_strchomp(qfs_printable(line)), key, level == QFS_LOG_REFUSAL);
-  if (is_end) /* GLib ends the process now */
+  if (is_end) /* GLib terminates the process after a fatal message. */
     qfs_log_flush();
   return G_LOG_WRITER_HANDLED;
 }
@@ -139,8 +139,8 @@ void qfs_log_init(gboolean be_verbose, const char *mountpoint) {
     qfs_log_to_system();
 }
 
-/* What GLib says before it ends the process, as of an assertion that fails: nobody reads standard
- * error any more. */
+/* Logs text that GLib prints before it terminates the process, such as a failed assertion. A
+ * daemon in the background has no standard error that a user would see. */
 static void write_last_words(const char *text) {
   g_autofree char *line = g_strdup(text);
   g_strdelimit(line, "\n\r\t", ' ');
@@ -184,7 +184,7 @@ char *qfs_log_last_fault(gint64 *out_at_us) {
   return line;
 }
 
-/* Does systemd's journal take what syslog(3) sends? */
+/* Returns TRUE if syslog(3) messages go to systemd's journal and journalctl is installed. */
 static gboolean has_journal(void) {
   g_autofree char *socket = realpath("/dev/log", NULL);
   g_autofree char *reader = g_find_program_in_path("journalctl");

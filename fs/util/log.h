@@ -1,15 +1,19 @@
-/* log.h - where the daemon's messages go, and what it keeps of them.
+/* log.h - routes the daemon's log messages and keeps the most recent ones in memory.
  *
- * They go to standard error in the foreground and while the daemon starts, and to the system log
- * once it serves in the background; with a file (`-o log=FILE`) all of them go there in place of
- * the system log, and only warnings to standard error.
- * The latest QFS_LOG_KEPT are kept in memory for .quorumfs/log, wherever they went. systemd's
- * journal gets them with fields: QUORUMFS_MOUNT, QUORUMFS_NODE of messages that begin with "node
- * N", QUORUMFS_KEY of those by qfs_log_key.
- * What is kept, and written to the file, are lines "TIME LEVEL: MESSAGE" without control
- * characters, TIME by ISO 8601.
+ * Messages go to standard error while the daemon starts or runs in the foreground, and to the
+ * system log once it runs in the background. With `-o log=FILE`, all messages go to that file
+ * instead of the system log, and only warnings also go to standard error. In every case, the
+ * latest QFS_LOG_KEPT messages are kept for .quorumfs/log.
  *
- * Threading: any thread may log and ask; the other functions are for the main thread.
+ * Messages in systemd's journal carry the field QUORUMFS_MOUNT. A message that begins with "node
+ * N" also has QUORUMFS_NODE, and one from qfs_log_key has QUORUMFS_KEY.
+ *
+ * Lines in memory and in the file have the form "TIME LEVEL: MESSAGE", with TIME in ISO 8601 and
+ * without control characters.
+ *
+ * Threading: any thread may log messages and query the log. Only the main thread may call the
+ * other functions.
+ * Errors: only qfs_log_open reports errors.
  */
 #pragma once
 
@@ -18,31 +22,37 @@
 G_BEGIN_DECLS
 
 #define QFS_LOG_KEPT 100
-/* The level, for g_log, of a command that was refused: last-error tells why, but it is no warning
- * about the store. */
+/* The g_log level for a refused command. The message appears in last-error, but does not count
+ * as a warning about the store. */
 #define QFS_LOG_REFUSAL (1 << G_LOG_LEVEL_USER_SHIFT)
 
-/* The file at the absolute `path` is the log's from now on; NULL: none is wanted. To be called
- * before the fork that leads to the background, so that a wrong path is told. FALSE: an error of
- * one line. */
+/* Directs the log to the file at the absolute `path`, or to no file if `path` is NULL. Call this
+ * before forking into the background, so that the user sees an error about a bad path. On
+ * failure returns FALSE and sets a one-line error. */
 gboolean qfs_log_open(const char *path, GError **error);
-/* Messages of g_log and of libfuse go through here from now on. Those below a warning are shown on
- * standard error only if `verbose`; all go to the journal instead where that is what reads it, as
- * in a unit of systemd. `mountpoint` (may be NULL) is what they are about. */
+/* Installs the handlers for the messages of g_log and libfuse. Messages below warning level
+ * appear on standard error only if `verbose` is set. In that mode, if standard error is
+ * connected to the journal, as in a systemd unit, all messages are sent to the journal directly.
+ * `mountpoint` (may be NULL) is the mount that the messages refer to. */
 void qfs_log_init(gboolean verbose, const char *mountpoint);
-/* A warning about a key. */
+/* Logs a warning about `key`, which the journal receives as the field QUORUMFS_KEY. */
 void qfs_log_key(const char *key, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* Sends later messages to the system log instead of standard error. A log file, if there is one,
+ * takes precedence. */
 void qfs_log_to_system(void);
-/* Before the process ends: waits a moment until the file has everything. */
+/* Waits up to one second until all messages are in the log file. Call this before the process
+ * exits. */
 void qfs_log_flush(void);
 
-/* The kept lines, each with its end, the oldest first; newly allocated. */
+/* Returns the recent log lines, oldest first and each ending in a newline. The caller frees the
+ * result. */
 char *qfs_log_recent(void);
-/* The latest line of level warning or worse, or refusal; newly allocated; NULL: none so far.
- * *out_at_us: when the latest came that was no refusal (wall clock); 0: there was none. */
+/* Returns a newly allocated copy of the latest warning, error or refusal, or NULL if there was
+ * none. *out_at_us receives the wall-clock time of the latest warning or error, or 0 if there
+ * was none. */
 char *qfs_log_last_fault(gint64 *out_at_us);
-/* A command for a shell that shows the log; `control_file` is where qfs_log_recent can be read.
- * Newly allocated. */
+/* Returns a shell command that shows the log. `control_file` is the path from which the recent
+ * lines can be read. The caller frees the result. */
 char *qfs_log_command(const char *control_file);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* log_file.c - see log_file.h. */
+/* log_file.c - the queue of log lines, and the thread that writes them to the log file. */
 #include "fs/util/log_file.h"
 
 #include "storage/files/exiting_process.h"
@@ -12,15 +12,16 @@
 
 struct QfsLogFile {
   char *path;
-  int fd; /* the thread's */
+  int fd; /* Used only by the writing thread. */
   GMutex lock;
   GCond changed;
-  GString *waiting; /* lock: lines that are not taken by the thread yet */
-  guint n_waiting;  /* lock: how many */
-  /* lock: lines after these that are not in the file, and of which it does not tell yet */
+  /* Queued lines that the writing thread has not taken yet. Protected by `lock`. */
+  GString *waiting;
+  guint n_waiting; /* Number of log lines in `waiting`. Protected by `lock`. */
+  /* Number of dropped lines for which no note has been queued yet. Protected by `lock`. */
   guint missed;
-  guint told;       /* lock: lines that are missing, and of which those that wait tell */
-  gboolean writing; /* lock: the thread has lines */
+  guint told; /* Number of dropped lines that the notes in `waiting` report. Protected by `lock`. */
+  gboolean writing; /* The thread is currently writing lines. Protected by `lock`. */
 };
 
 static int open_path(const char *path) {
@@ -53,7 +54,8 @@ const char *qfs_log_file_path(const QfsLogFile *file) {
   return file->path;
 }
 
-/* G1. Where no new file can be made the former one goes on. */
+/* Reopens the log file if it was renamed or removed. If no new file can be created, the old one
+ * stays in use. */
 static void follow_path(QfsLogFile *file) {
   struct stat named, own;
   if (stat(file->path, &named) == 0 && fstat(file->fd, &own) == 0 && named.st_ino == own.st_ino &&
@@ -79,14 +81,16 @@ static gboolean write_all(int fd, const char *text, gsize len) {
   return TRUE;
 }
 
-/* `missed` lines are missing at this place among those that wait. The lock is held. */
+/* Inserts a note that `missed` lines were dropped into the queue at the given byte position (-1
+ * for the end). The caller holds the lock. */
 static void tell_gap(QfsLogFile *file, gssize place, guint missed) {
   g_autofree char *gap = g_strdup_printf("(%u messages are missing here)\n", missed);
   g_string_insert(file->waiting, place, gap);
   file->told += missed;
 }
 
-/* The same for what has come since. */
+/* Appends a note to the queue if lines were dropped since the last note. The caller holds the
+ * lock. */
 static void tell_missed(QfsLogFile *file) {
   if (file->missed > 0)
     tell_gap(file, -1, file->missed);
@@ -116,7 +120,8 @@ static gpointer write_lines(gpointer data) {
     else if (file->waiting->len > 0)
       tell_gap(file, 0, count);
     else
-      file->missed += count; /* told with the next line: the disk takes nothing now */
+      /* The disk is refusing writes, so report the loss with the next line. */
+      file->missed += count;
     file->writing = FALSE;
     g_cond_broadcast(&file->changed);
   }
@@ -124,7 +129,8 @@ static gpointer write_lines(gpointer data) {
 }
 
 void qfs_log_file_start(QfsLogFile *file) {
-  sigset_t all, before; /* signals are for others */
+  /* The writing thread blocks all signals, so that other threads receive them. */
+  sigset_t all, before;
   g_autofree char *name = g_strdup_printf(QFS_THREAD_AT, "log", 0);
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);

@@ -1,15 +1,16 @@
-/* log_file.h - a file that the log is appended to.
+/* log_file.h - appends log lines to a file from a background thread.
  *
- * Owns: the file, and the thread that writes to it, so that a disk that hangs delays no one who
- * logs. Leaves to others: what a line says (log.h).
+ * A separate thread writes the file, so that a hung disk does not delay the threads that log.
+ * log.h defines the content of the lines.
  *
  * Invariants
- *   G1. A file that was renamed or removed is made again before the next line: logrotate(8) needs
- *       no signal.
- *   G2. Lines wait for the disk, up to QFS_LOG_FILE_WAITING_MAX of them. Of what came beyond that,
- *       or could not be written, the file tells the number, in its place.
+ *  G1. If the file was renamed or removed, it is created again before the next write.
+ *      logrotate(8) therefore needs to send no signal.
+ *  G2. Up to QFS_LOG_FILE_WAITING_MAX lines are queued. If lines exceed this limit or cannot be
+ *      written, the file gets a note with their number in their place.
  *
- * Threading: any thread may call add and flush.
+ * Threading: any thread may call qfs_log_file_add and qfs_log_file_flush.
+ * Errors: only qfs_log_file_open reports errors.
  */
 #pragma once
 
@@ -21,15 +22,17 @@ G_BEGIN_DECLS
 
 typedef struct QfsLogFile QfsLogFile;
 
-/* Opens, or makes, the file at the absolute `path`; NULL: an error of one line. Names of keys may
- * be told there: what is made is for its owner only. It stays open until the process ends. */
+/* Opens or creates the log file at the absolute `path`. A new file is accessible only to its
+ * owner, because the log may contain key names. The file stays open until the process exits. On
+ * failure returns NULL and sets a one-line error. */
 QfsLogFile *qfs_log_file_open(const char *path, GError **error);
 const char *qfs_log_file_path(const QfsLogFile *file);
-/* Once, in the process that logs, before the first line: the thread that writes. */
+/* Starts the thread that writes the file. Call this once, in the process that will log, before
+ * the first line is added. */
 void qfs_log_file_start(QfsLogFile *file);
-/* `line` without its end; copied. */
+/* Queues a copy of `line`, which must not end in a newline. Does not wait for the disk. */
 void qfs_log_file_add(QfsLogFile *file, const char *line);
-/* Waits until all is written, for `patience_us` at most. */
+/* Waits until all queued lines are written, but no longer than patience_us microseconds. */
 void qfs_log_file_flush(QfsLogFile *file, gint64 patience_us);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* printable.c - see printable.h. */
+/* printable.c - detects and masks control characters in text that may not be valid UTF-8. */
 #include "fs/util/printable.h"
 
 #include <string.h>

@@ -1,7 +1,9 @@
-/* printable.h - names are bytes that anybody chose: what a terminal would obey in them is found
- * here, and is not printed.
+/* printable.h - finds and masks terminal control characters in text.
  *
- * Pure functions, any thread.
+ * File names are arbitrary bytes chosen by any user, so they must not reach a terminal
+ * unfiltered.
+ *
+ * The functions keep no state, cannot fail, and may be called from any thread.
  */
 #pragma once
 
@@ -9,12 +11,12 @@
 
 G_BEGIN_DECLS
 
-/* The length of the character at `at`, which is no end of text. *out_control: it is a control
- * character, of ASCII, of Unicode (U+0080 to U+009F), or, where the text is no UTF-8, of an 8-bit
- * terminal. */
+/* Returns the length in bytes of the character at `at`, which must not be the terminating NUL.
+ * Sets *out_control if it is an ASCII control character, a Unicode one (U+0080 to U+009F), or a
+ * byte of invalid UTF-8 that an 8-bit terminal treats as one. */
 gsize qfs_printable_next(const char *at, gboolean *out_control);
-/* In place: each byte of control characters becomes '?'; line ends and tabs stay. Returns
- * `text`. */
+/* Replaces each byte of every control character in `text` with '?', except for newlines and
+ * tabs. Modifies `text` in place and returns it. */
 char *qfs_printable(char *text);
 
 G_END_DECLS

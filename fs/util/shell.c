@@ -1,4 +1,4 @@
-/* shell.c - see shell.h. */
+/* shell.c - quotes shell words and finds the command name of the running program. */
 #include "fs/util/shell.h"
 
 #include <sys/stat.h>

@@ -1,15 +1,15 @@
-/* shell.h - commands that messages recommend, written so that a shell takes them as they stand. Any
- * thread. */
+/* shell.h - formats the commands that messages suggest, so that a user can paste them into a
+ * shell. The functions cannot fail and may be called from any thread. */
 #pragma once
 
 #include <glib.h>
 
 G_BEGIN_DECLS
 
-/* `text` as one word, quoted where a shell needs that; newly allocated. */
+/* Returns `text` as a single shell word, quoted if necessary. The caller frees the result. */
 char *qfs_shell_word(const char *text);
-/* This program as a word: "quorumfs" where a shell finds it by that name, else its path; newly
- * allocated. */
+/* Returns a shell word that runs this program. It is "quorumfs" if that name finds this
+ * executable in PATH, and the full path otherwise. The caller frees the result. */
 char *qfs_shell_program(void);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* snapshot_name.c - see snapshot_name.h. */
+/* snapshot_name.c - formats and parses the times that name automatic snapshots. */
 #include "fs/util/snapshot_name.h"
 
 #include <string.h>
@@ -26,7 +26,8 @@ static gboolean parse_ago(const char *text, gint64 *out_s) {
   return TRUE;
 }
 
-/* Adds what people leave out: today's date, the time of day, the seconds. Newly allocated. */
+/* Completes an abbreviated ISO 8601 time by adding today's date, midnight or zero seconds. The
+ * caller frees the result. */
 static char *completed(const char *text, gint64 now_s) {
   if (g_regex_match_simple("^\\d{4}-\\d\\d-\\d\\d$", text, 0, 0))
     return g_strconcat(text, "T00:00:00", NULL);

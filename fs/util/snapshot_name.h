@@ -1,4 +1,5 @@
-/* snapshot_name.h - the names of moments below .quorumfs. Pure functions, any thread. */
+/* snapshot_name.h - the names of snapshots below .quorumfs, and the time formats used in them.
+ * The functions keep no state and may be called from any thread. */
 #pragma once
 
 #include "cluster/retention.h"
@@ -9,11 +10,14 @@ G_BEGIN_DECLS
 #define QFS_SNAPSHOTS_NAME "snapshots"
 #define QFS_NO_PAST "a store in etcd keeps no past: snapshots and moments need the embedded engine"
 
-/* "2026-12-18T10:00:00Z"; newly allocated. */
+/* Formats `time_s` (seconds since 1970) in UTC, as in "2026-12-18T10:00:00Z". The caller frees
+ * the result. */
 char *qfs_moment_time_text(gint64 time_s);
-/* The time that `text` means, in seconds since 1970. It is a date and time of ISO 8601, local
- * unless it names a zone. The seconds may be left out, or the time of day (its beginning), or the
- * date (that of `now_s`). Or it is a time before `now_s`: "-90s", "-5m", "-1h30m", "-2d", "-1w". */
+/* Parses `text` into seconds since 1970, and returns FALSE if it is invalid. Two forms are
+ * accepted:
+ * - An ISO 8601 date and time, which is local time unless it names a zone. Omitted seconds are
+ *   0, an omitted time is midnight, and an omitted date is that of `now_s`.
+ * - An interval before `now_s`, such as "-90s", "-5m", "-1h30m", "-2d" or "-1w". */
 gboolean qfs_moment_time_parse(const char *text, gint64 now_s, gint64 *out_s);
 
 G_END_DECLS

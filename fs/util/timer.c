@@ -1,4 +1,5 @@
-/* timer.c - one thread that calls functions when their time came. Thread-safe: one lock, a leaf. */
+/* timer.c - a thread that calls functions at scheduled times. The timer is thread-safe, and no
+ * other lock is taken while its lock is held. */
 #include "fs/fuse/fs_private.h"
 
 typedef struct {
@@ -10,9 +11,10 @@ typedef struct {
 struct QfsTimer {
   GMutex lock;
   GCond wake;
-  GQueue
-      entries;   /* lock: by time; nearly all have the same delay, so appending is the usual case */
-  gboolean stop; /* lock */
+  /* Pending entries, sorted by time. Nearly all have the same delay, so a new one usually goes
+   * at the end. Protected by `lock`. */
+  GQueue entries;
+  gboolean stop; /* The timer is shutting down. Protected by `lock`. */
   GThread *thread;
 };
 

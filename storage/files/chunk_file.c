@@ -1,10 +1,12 @@
-/* chunk_file.c - see chunk_file.h.
+/* chunk_file.c - reads, writes, allocates and frees the blocks of the chunk file.
  *
- *   written -> named by an entry or a row -> removed, by the open transaction -> leaving, until
- *   that is on stable storage -> free
+ * A block passes through these states:
  *
- * Free blocks are taken from the end of their list, where the lowest of those that came together
- * lie last: what is written in one go lies in one piece, too.
+ *   written -> referenced by a log entry or a row -> removed by the open transaction
+ *           -> waiting until the removal is on stable storage -> free
+ *
+ * Free blocks are allocated from the end of the free list. Blocks that are freed together are
+ * appended in descending order, so data that is written together is also contiguous in the file.
  */
 #include "storage/files/chunk_file.h"
 
@@ -20,15 +22,17 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* After so many bytes the kernel begins to write them. */
+/* After this many written bytes, the kernel is asked to start writeback. */
 #define SEND_BYTES (2u << 20)
-/* A file up to this length is believed. */
+/* A chunk file up to this size is accepted without comparing it with the size of the disk. */
 #define SIZE_USUAL (G_GUINT64_CONSTANT(1) << 34)
 
-/* The file never grows by more blocks between two syncs: a place beyond that is no store's. */
+/* The chunk file never grows by more than this many blocks between two syncs. A location that is
+ * further beyond its end is invalid. */
 #define LOST_BLOCKS_MAX 65536
 
-/* B5. Free blocks wait for so long after the last write, and take so small a part of the disk. */
+/* Free blocks are kept for REUSE_US after the last write, provided that they take less than
+ * 1/REUSE_PART of the free disk space. */
 #define REUSE_US G_USEC_PER_SEC
 #define REUSE_PART 64
 
@@ -38,42 +42,46 @@
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
 #define SLOT_SHIFT 48
 
-/* B7. */
+/* A block that is shared by several patches. */
 typedef struct {
-  guint32 owners[SLOTS]; /* of the patch that begins there; UNKNOWN: none does */
+  guint32 owners[SLOTS]; /* Owner of the patch that begins at each slot, or UNKNOWN if none does. */
 } Shared;
 
 struct QfsBlocks {
   char *path;
-  sqlite3_file *file; /* NULL: not open */
+  sqlite3_file *file; /* NULL while the file is closed. */
   gboolean is_writer;
-  GHashTable *copies; /* guint64 place -> GBytes */
+  /* Copies of chunk data from the redo log, as a map from location (guint64) to GBytes. */
+  GHashTable *copies;
 
-  /* writer */
-  /* the same file, for what SQLite's VFS can't do; -1: behind another file system layer there is
-   * none */
+  /* The remaining fields are used only by a writer. */
+  /* A descriptor of the chunk file, for operations that SQLite's VFS lacks. It is -1 if the VFS
+   * does not use real files. */
   int fd;
-  sqlite3_int64 length;    /* of the file, as this writer has found and made it */
-  gsize unsent;            /* bytes written since the kernel was last told to begin with them */
-  GArray *owners;          /* guint32 of each block of the file: B6 */
-  gboolean is_synced;      /* all that was written is on stable storage */
-  GArray *free, *holes;    /* guint64 blocks: free ones, with space on the disk and without */
-  GArray *leaving;         /* guint64 blocks */
-  GArray *removed;         /* guint64 places */
-  GHashTable *shared;      /* block -> Shared, of those whose owner is SHARED */
-  guint64 filling;         /* the shared block that takes the next patch ... */
-  guint slots_left;        /* ... in its last so many slots; 0: none does */
-  gboolean knows_no_holes; /* the file system */
-  gint64 written_us;       /* monotonic; the last time */
+  sqlite3_int64 length; /* Length of the file, including this writer's writes. */
+  gsize unsent;         /* Bytes written since writeback was last started. */
+  GArray *owners;     /* For each block, a guint32 that identifies the chunk it was written for. */
+  gboolean is_synced; /* All written data is on stable storage. */
+  /* Numbers (guint64) of the free blocks that still occupy disk space, and of those that are
+   * holes. */
+  GArray *free, *holes;
+  GArray *leaving; /* Numbers (guint64) of the blocks whose removal is not yet on stable storage. */
+  GArray *removed; /* Locations (guint64) that the open transaction removes. */
+  GHashTable *shared;      /* Maps the number of each SHARED block to its Shared. */
+  guint64 filling;         /* The shared block that receives the next patch. */
+  guint slots_left;        /* Number of unused slots at the end of the block `filling`. */
+  gboolean knows_no_holes; /* The file system cannot punch holes. */
+  gint64 written_us;       /* Monotonic time of the last write. */
   gboolean removes_all;
   gboolean is_searching;
 };
 
-/* Owners. What is greater stands for a chunk. */
+/* Special values for the owner of a block. A value of FIRST_OWNER or more is the hash of the
+ * chunk that owns the block. */
 enum {
   UNKNOWN,
-  NOBODY /* free, or on its way there */,
-  DISPUTED /* stays as it is until the next opening */,
+  NOBODY /* The block is free or about to become free. */,
+  DISPUTED /* Several chunks claim the block, so it is kept until the next opening. */,
   SHARED,
   FIRST_OWNER
 };
@@ -100,7 +108,8 @@ static sqlite3_int64 offset_of(guint64 place) {
   return (sqlite3_int64)(qfs_place_block(place) * QFS_CHUNK_SIZE + slot_of(place) * SLOT_BYTES);
 }
 
-/* NULL: the block is not there, or not shared where the place says so. */
+/* Returns a pointer to the owner of a location. Returns NULL if the block does not exist, or if
+ * the location names a slot in a block that is not shared. */
 static guint32 *owner_of_place(QfsBlocks *blocks, guint64 place) {
   const guint64 block = qfs_place_block(place);
   if (!is_in_slot(place))
@@ -169,7 +178,7 @@ static gboolean open_file(QfsBlocks *blocks) {
   return blocks->file != NULL;
 }
 
-/* ---- bytes ---- */
+/* ---- reading and writing data ---- */
 
 GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed) {
   const guint64 len = qfs_place_length(place);
@@ -205,7 +214,8 @@ void qfs_blocks_forget_copies(QfsBlocks *blocks) {
   g_hash_table_remove_all(blocks->copies);
 }
 
-/* Each block takes memory, and a length costs nothing to who writes it. Twice, for the file may
+/* Returns TRUE if the chunk file is implausibly large. Each block costs memory, whereas a huge
+ * sparse file is free to create. Twice the disk's size is allowed, because the file may have
  * come from a larger disk. */
 static gboolean is_beyond_disk(const QfsBlocks *blocks, guint64 size) {
   struct statvfs disk;
@@ -251,12 +261,13 @@ static guint64 take_block(QfsBlocks *blocks) {
   return block;
 }
 
-/* A sync would else have to wait for all of it, and with it everybody who waits for the node. */
+/* Starts writeback once enough data has accumulated. Otherwise the next sync would have to write
+ * all of it, delaying every request that waits for the node. */
 static void send_early(QfsBlocks *blocks, gsize written) {
   blocks->unsent += written;
   if (blocks->unsent < SEND_BYTES || blocks->fd < 0 || !qfs_sqlite_replica_syncs())
     return;
-  /* only a hint: a failure is the sync's to tell */
+  /* This call is only a hint. The next sync reports any write error. */
   sync_file_range(blocks->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
   blocks->unsent = 0;
 }
@@ -279,7 +290,8 @@ gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed) {
   g_autoptr(GBytes) bytes = qfs_blocks_read_placed(blocks, placed, NULL);
   if (bytes == NULL || block > (guint64)blocks->owners->len + LOST_BLOCKS_MAX || !open_file(blocks))
     return FALSE;
-  /* The end of the file was lost, too. The search finds the blocks that nobody names there. */
+  /* The end of the chunk file was lost. The search for unreferenced blocks reclaims the unused
+   * blocks in that range. */
   if (block >= blocks->owners->len && !BROKEN(storage_lost_end_is_free)) {
     g_array_set_size(blocks->owners, (guint)block + 1);
     blocks->is_searching = TRUE;
@@ -319,9 +331,11 @@ gboolean qfs_blocks_sync(QfsBlocks *blocks) {
   return blocks->is_synced;
 }
 
-/* ---- which are free ---- */
+/* ---- freeing blocks ---- */
 
-/* While the search goes on, a row may name a slot that it has not found yet. */
+/* Returns TRUE if a shared block holds no more patches. During the search for unreferenced
+ * blocks the result is FALSE, because a row that has not been scanned yet may refer to one of
+ * the slots. */
 static gboolean is_deserted(QfsBlocks *blocks, guint64 block) {
   static const Shared nobody;
   const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
@@ -347,7 +361,9 @@ static void leave_place(QfsBlocks *blocks, guint64 place) {
 
 void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place) {
   const guint64 block = qfs_place_block(place);
-  if (is_in_slot(place)) { /* other patches of the block may just have been removed: B1 */
+  /* The block cannot be reused at once, because the removal of its other patches may not be
+   * durable yet. */
+  if (is_in_slot(place)) {
     leave_place(blocks, place);
     return;
   }
@@ -355,7 +371,8 @@ void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place) {
   g_array_append_val(blocks->free, block);
 }
 
-/* While its owner is unknown the search will tell. */
+/* A location whose owner is still unknown is left for the search for unreferenced blocks to
+ * reclaim. */
 void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
   const guint32 *owner = owner_of_place(blocks, place);
   if (owner != NULL && *owner == owner_of(chunk))
@@ -395,7 +412,7 @@ void qfs_blocks_settled(QfsBlocks *blocks) {
   g_array_set_size(blocks->leaving, 0);
 }
 
-/* ---- looking for those that nobody names ---- */
+/* ---- searching for unreferenced blocks ---- */
 
 gboolean qfs_blocks_is_searching(const QfsBlocks *blocks) {
   return blocks->is_searching;
@@ -417,7 +434,8 @@ void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place) {
     *owner = DISPUTED;
 }
 
-/* What removed them may still come undone by a loss of power. */
+/* Unreferenced blocks become free only after the next sync, because a power failure could still
+ * undo the removal of their rows. */
 void qfs_blocks_end_search(QfsBlocks *blocks) {
   blocks->is_searching = FALSE;
   for (guint64 block = 0; block < blocks->owners->len; block++)
@@ -426,9 +444,9 @@ void qfs_blocks_end_search(QfsBlocks *blocks) {
       leave(blocks, block);
 }
 
-/* ---- space ---- */
+/* ---- returning disk space ---- */
 
-/* `n` blocks from `first` on. */
+/* Punches a hole of `n` blocks, starting at block `first`. */
 static gboolean make_hole(QfsBlocks *blocks, guint64 first, guint64 n) {
   if (fallocate(blocks->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                 (off_t)(first * QFS_CHUNK_SIZE), (off_t)(n * QFS_CHUNK_SIZE)) == 0)
@@ -450,7 +468,7 @@ void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all) {
   if (blocks->fd < 0 || blocks->knows_no_holes || (!all && are_free_ones_kept(blocks)))
     return;
   g_array_sort(blocks->free, falling);
-  while (blocks->free->len > 0) { /* the lowest, and what lies behind it */
+  while (blocks->free->len > 0) { /* Each pass punches the lowest run of consecutive free blocks. */
     const guint64 *block = (const guint64 *)(gpointer)blocks->free->data;
     const guint end = blocks->free->len;
     guint from = end - 1;

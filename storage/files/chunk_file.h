@@ -1,37 +1,41 @@
-/* chunk_file.h - replica.db-data: the bytes of chunks, written once.
+/* chunk_file.h - the chunk file, replica.db-data, which holds the data of chunks.
  *
- * What SQLite is given it writes twice, to its log and to its file, page by page. So the bytes of a
- * chunk go to a block of a file beside it, and its row, or its entry in the redo log, has only
- * their *place*.
+ * SQLite writes everything twice, first to its WAL and then to the database. Chunk data is
+ * therefore written once to a block of this separate file. The chunk's row, or its entry in the
+ * redo log, stores only the location of the data.
  *
- * Format: blocks of QFS_CHUNK_SIZE bytes, and nothing else. A block has the bytes of one chunk from
- * its start, or is *shared* by patches: each begins at one of its 16 *slots* of 4 KiB. A place is
- * (slot + 1) << 48 | block << 17 | length, with 0 for no slot, and never 0. What is in a block is
- * verified by who reads it: the chunk's checksum covers its bytes.
+ * The file consists of blocks of QFS_CHUNK_SIZE bytes and has no header. A block either holds
+ * one chunk from its start, or is shared by patches, each of which begins at one of the block's
+ * 16 slots of 4 KiB. A location is encoded as (slot + 1) << 48 | block << 17 | length, where the
+ * top field is 0 for an unshared block. A location is never 0. Readers verify the data with the
+ * chunk's checksum.
  *
  * Invariants
- *  B1. A block that a row names, or an entry of the redo log that may yet count, is not written
- *      again. So the block of a row that is removed is free once that is on stable storage: before,
- *      a loss of power could bring the row back.
- *  B2. When SQLite is told of a place its bytes are on stable storage, for nobody knows which of
- *      its transactions survive a loss of power. (An entry of the redo log ends it there when the
- *      bytes that it names are not what they were: redo.h.)
- *  B3. Who only reads may find the block of a row that went meanwhile with other bytes in it; the
- *      next look at the row tells.
- *  B4. Blocks that nobody names, as a process that dies leaves them, are found by looking at all
- *      rows, some in each idle time. Until then the file grows.
- *  B5. Free blocks give their space back to the disk, but for QFS_BLOCKS_KEPT: small records may
- *      need it. Where the file system can't take it back, they are space for chunks, whatever the
- *      disk has left. While chunks keep coming, free blocks wait for them, up to a 64th of the
- *      disk's free space: to punch a hole and to fill it again costs more than the write.
- *  B6. A row that was damaged, or that somebody brought back, may name a block of another one. So a
- *      block is free only when the chunk goes that it was written for, as far as that is known.
- *  B7. Patches fill one shared block after another, so that the disk writes them in one piece. No
- *      slot is used twice: the block is free when its last patch has gone.
+ *  B1. A block is not overwritten while a row, or a redo log entry that may still be replayed,
+ *      refers to it. The block of a removed row becomes free only when the removal is on stable
+ *      storage, because a power failure could restore the row until then.
+ *  B2. Data is on stable storage before SQLite commits its location, because any SQLite commit
+ *      may survive a power failure. The redo log does not need this, since it ends at the first
+ *      entry whose chunk data is wrong (redo.h).
+ *  B3. A reader may find other data in the block of a row that was removed concurrently. Reading
+ *      the row again reveals this.
+ *  B4. A crash can leave blocks that nothing refers to. They are found by a scan of all rows,
+ *      which proceeds in steps during idle time. The file grows until the scan has finished.
+ *  B5. Free blocks in excess of QFS_BLOCKS_KEPT are returned to the file system, because small
+ *      records may need the space. If the file system cannot punch holes, free blocks remain
+ *      available for chunks, however full the disk is. While chunks keep arriving, free blocks
+ *      are kept up to 1/64 of the disk's free space, because punching and refilling a hole costs
+ *      more than the write.
+ *  B6. A corrupt or restored row may refer to another chunk's block. A block is therefore freed
+ *      only when the chunk that it was written for is removed, as far as that chunk is known.
+ *  B7. Patches fill shared blocks sequentially, so that the disk can write them contiguously. A
+ *      slot is never reused, and the block becomes free when its last patch is removed.
  *
- * Goes through SQLite's default VFS, as the file itself does. Takes four bytes of memory for each
- * block, and a hundred for a shared one.
- * Threading: one thread at a time per object; a writer and its readers each have their own.
+ * The file is accessed through SQLite's default VFS, like the database. The writer needs 4 bytes
+ * of memory for each block, and about 100 for each shared block.
+ *
+ * Threading: one thread at a time may use an object. The writer and each reader have their own.
+ * Errors: functions report failure through their return values and do not use GError.
  */
 #pragma once
 
@@ -39,16 +43,18 @@
 
 G_BEGIN_DECLS
 
-/* Fewer bytes than these stay in the row, unless they are a patch: that soon goes again. */
+/* A chunk with fewer bytes than this is stored in its SQLite row. Patches go to the chunk file
+ * regardless of size, because they are soon removed again. */
 #define QFS_BLOCKS_MIN_BYTES 4096
-/* 16 MiB. */
+/* Number of free blocks (16 MiB) that may be kept for reuse without returning their space to the
+ * file system. */
 #define QFS_BLOCKS_KEPT 256
 
-/* A chunk whose bytes are in a block. */
+/* A chunk whose data is in the chunk file, together with the location of that data. */
 typedef struct {
-  QfsChunk chunk; /* without data */
+  QfsChunk chunk; /* The chunk's identity. Its `data` is NULL. */
   guint64 place;
-  guint64 checksum; /* qfs_chunk_checksum, with its bytes */
+  guint64 checksum; /* Result of qfs_chunk_checksum for the chunk and its data. */
 } QfsPlaced;
 
 static inline guint64 qfs_place_block(guint64 place) {
@@ -60,63 +66,74 @@ static inline guint64 qfs_place_length(guint64 place) {
 
 typedef struct QfsBlocks QfsBlocks;
 
-/* Of the replica in `dir`. Touches no file. */
+/* Creates the object for the chunk file of the replica in `dir`, without accessing any file. */
 QfsBlocks *qfs_blocks_new(const char *dir);
-void qfs_blocks_free(QfsBlocks *blocks); /* accepts NULL */
+void qfs_blocks_free(QfsBlocks *blocks); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsBlocks, qfs_blocks_free)
 
-/* NULL: the file is not there, ends before, or can't be read; with *out_failed (may be NULL) in the
- * last case. */
+/* Reads the data at a location in the chunk file, without verifying it. Returns NULL if the file
+ * is missing, too short or unreadable. A read error also sets *out_failed (may be NULL). */
 GBytes *qfs_blocks_read(QfsBlocks *blocks, guint64 place, gboolean *out_failed);
-/* The same of what the redo log names, verified: NULL also if they are not the bytes that were
- * written. A copy stands in for them. */
+/* Reads and verifies the data of a chunk that the redo log refers to, preferring a copy from the
+ * log if there is one. Fails like qfs_blocks_read, and also returns NULL if the checksum does
+ * not match. */
 GBytes *qfs_blocks_read_placed(QfsBlocks *blocks, const QfsPlaced *placed, gboolean *out_failed);
-/* The redo log has a copy of the bytes of `place` (redo.h R6). Takes `bytes`. */
+/* Registers `bytes` as the redo log's copy of the data at the given location. Takes ownership of
+ * `bytes`. */
 void qfs_blocks_keep_copy(QfsBlocks *blocks, guint64 place, GBytes *bytes);
 void qfs_blocks_forget_copies(QfsBlocks *blocks);
 
-/* From here on it is a writer's. FALSE: what is there can't be opened. *out_damage: `named` blocks
- * at least have to be there, and are not; else NULL. */
+/* Opens the chunk file for writing. Returns FALSE if an existing file cannot be opened. Sets
+ * *out_damage to a static description if the file has fewer than `named` blocks or is impossibly
+ * large, and to NULL otherwise. */
 gboolean qfs_blocks_open(QfsBlocks *blocks, guint64 named, const char **out_damage);
-/* NULL: nobody deleted or cut the file that was opened, or put another one in its place. For next to
- * nothing. */
+/* Checks whether the open chunk file was deleted, truncated or replaced. Returns a static
+ * description of the problem, or NULL if there is none. Costs one fstat. */
 const char *qfs_blocks_objection(QfsBlocks *blocks);
 
-/* Writes the chunk's bytes; the place, or 0: they can't be written. */
+/* Writes the chunk's data to free space in the file, without syncing. Returns the location, or 0
+ * if the write fails. */
 guint64 qfs_blocks_write(QfsBlocks *blocks, const QfsChunk *chunk);
-/* An entry that an earlier process left in the redo log names it: writes the bytes once more, for
- * what that process failed to sync may be in the kernel's cache only, as if it were on the disk.
- * Or a loss of power has left only their copy. FALSE: it can't be done. */
+/* Rewrites the data of a chunk that an earlier process left in the redo log. If that process
+ * failed to sync, the data may exist only in the kernel's cache while appearing to be on disk.
+ * After a power failure, it may exist only as a copy in the log. Returns FALSE on failure. */
 gboolean qfs_blocks_inherit(QfsBlocks *blocks, const QfsPlaced *placed);
-/* The transaction that would have named it was not committed. */
+/* Releases a location from qfs_blocks_write whose transaction was not committed. */
 void qfs_blocks_take_back(QfsBlocks *blocks, guint64 place);
-/* All that was written is on stable storage. FALSE: unknown. */
+/* Puts all written data on stable storage. After a result of FALSE, the state of the data on
+ * disk is unknown. */
 gboolean qfs_blocks_sync(QfsBlocks *blocks);
 
-/* The open transaction of SQLite removes what named the place for `chunk` (its data is not looked
- * at), or every row ... */
+/* Notes that the open SQLite transaction removes the reference of `chunk` to the given location.
+ * The chunk's `data` is ignored. */
 void qfs_blocks_remove(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place);
+/* Notes that the open SQLite transaction removes all chunk rows. */
 void qfs_blocks_remove_all(QfsBlocks *blocks);
-/* ... and ends. */
+/* One of these functions must be called when the SQLite transaction ends, to apply or cancel the
+ * removals noted during it. */
 void qfs_blocks_committed(QfsBlocks *blocks);
 void qfs_blocks_rolled_back(QfsBlocks *blocks);
-/* Blocks that wait for it to be on stable storage (B1) ... */
+/* Returns the number of blocks that will become free once their removal is on stable storage. */
 guint qfs_blocks_leaving(const QfsBlocks *blocks);
-/* ... as every transaction that was committed is now. */
+/* Notes that all committed transactions are on stable storage, which frees the blocks that they
+ * removed. */
 void qfs_blocks_settled(QfsBlocks *blocks);
 
-/* B4. While it is searching, every row, and every entry of the redo log from before, is to be told
- * by `found`, in any order; then end_search. Others may be written and removed meanwhile. */
+/* These functions drive the search for unreferenced blocks. While qfs_blocks_is_searching
+ * returns TRUE, the caller reports every chunk row and every recovered redo log chunk to
+ * qfs_blocks_found, in any order, and then calls qfs_blocks_end_search. Other chunks may be
+ * written and removed during the search. */
 gboolean qfs_blocks_is_searching(const QfsBlocks *blocks);
 void qfs_blocks_found(QfsBlocks *blocks, const QfsChunk *chunk, guint64 place);
 void qfs_blocks_end_search(QfsBlocks *blocks);
 
-/* B5; with `all` also of those that would be kept. */
+/* Returns the space of free blocks to the file system by punching holes. Unless `all` is set,
+ * does nothing while the free blocks are few or likely to be reused soon. */
 void qfs_blocks_give_space(QfsBlocks *blocks, gboolean all);
-/* Bytes that can be written to free blocks, and to nothing else, for the disk doesn't take them
- * back. */
+/* Returns the bytes in free blocks that only chunks can use, because the file system cannot
+ * punch holes. */
 guint64 qfs_blocks_spare(const QfsBlocks *blocks);
-/* Bytes that the file takes on the disk. */
+/* Returns the number of bytes that the chunk file occupies on disk. */
 guint64 qfs_blocks_size(const QfsBlocks *blocks);
 
 G_END_DECLS

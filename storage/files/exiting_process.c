@@ -1,4 +1,5 @@
-/* exiting_process.c - see exiting_process.h. */
+/* exiting_process.c - reads /proc to find out whether a process is exiting and which nodes its
+ * threads still access. */
 #include "storage/files/exiting_process.h"
 
 #include <signal.h>
@@ -6,7 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* /proc/PID/status, or the same file of one of its threads. NULL: it has ended. */
+/* Returns the content of /proc/PID/status, or of the status file of `thread` if that is not
+ * NULL. Returns NULL if the process or thread no longer exists. */
 static char *read_status(int pid, const char *thread) {
   g_autofree char *path = thread != NULL ? g_strdup_printf("/proc/%d/task/%s/status", pid, thread)
                                          : g_strdup_printf("/proc/%d/status", pid);
@@ -19,14 +21,15 @@ static gboolean has_ended(const char *status) {
   return state != NULL && strchr("ZX", state[strlen("\nState:\t")]) != NULL;
 }
 
-/* It does not return to its program from the system call that it is in. */
+/* Returns TRUE if SIGKILL is pending, so that the thread will exit when its current system call
+ * returns. */
 static gboolean is_killed(const char *status) {
   const char *pending = strstr(status, "\nSigPnd:\t");
   return pending != NULL &&
          (g_ascii_strtoull(pending + strlen("\nSigPnd:\t"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
 }
 
-/* FALSE: its name does not tell. */
+/* Parses the node number from a thread's name. Returns FALSE if the name contains none. */
 static gboolean tells_node(const char *status, guint *out_node) {
   return sscanf(status, "Name:\tqfs-%*5[a-z]-%u", out_node) == 1 && *out_node <= 64;
 }

@@ -1,12 +1,13 @@
-/* exiting_process.h - processes that have ended but for threads that wait in the kernel, as for a disk that
- * hangs.
+/* exiting_process.h - detects a process that was killed but still has threads blocked in the
+ * kernel, for example on a hung disk.
  *
- * Such a process runs no more of its program: each of its threads ends with the system call that it
- * is in. Until the last one has, the process keeps all that it had open, and every lock. What none
- * of its threads is at is free all the same. To tell what that is, a thread at a node's files has a
- * name that ends with the node's number: QFS_THREAD_AT.
+ * Such a process executes no more of its program, because each thread exits when its current
+ * system call returns. Until the last thread has exited, the process keeps all of its open files
+ * and locks. Files that none of its threads is accessing are nevertheless safe to use. To
+ * identify them, each thread that accesses a node's files has a name that ends with the node's
+ * number (QFS_THREAD_AT).
  *
- * Any thread.
+ * Any thread may call these functions. They read /proc and return FALSE or 0 if that fails.
  */
 #pragma once
 
@@ -14,17 +15,20 @@
 
 G_BEGIN_DECLS
 
-/* Of what it does there, in up to five letters, and the node's number; 0: it is at files that the
- * next process does not mind. */
+/* Format of a thread name. The arguments are the thread's role, in up to five lowercase letters,
+ * and the number of the node whose files it accesses. Node 0 means that the thread accesses only
+ * files that do not matter to the next process. */
 #define QFS_THREAD_AT "qfs-%s-%u"
 
-gboolean qfs_process_is_dying(int pid); /* also of one that its parent has not waited for */
-/* The same, and its threads are at nothing but files of nodes: *out_nodes, as bits from node 1
- * on. */
+/* Returns TRUE if the process has been killed, or has exited and is still a zombie. */
+gboolean qfs_process_is_dying(int pid);
+/* Returns TRUE if the process is exiting and all its remaining threads are named by
+ * QFS_THREAD_AT. *out_nodes then receives the nodes that those threads access, with bit i-1 for
+ * node i. */
 gboolean qfs_process_is_dying_at(int pid, guint64 *out_nodes);
 
-/* Identifies this process's PID namespace: the number of a process in another one says nothing
- * here. 0: unknown. */
+/* Returns an identifier of this process's PID namespace, or 0 if it is unknown. A PID from
+ * another namespace is meaningless in this one. */
 guint64 qfs_pid_namespace(void);
 
 G_END_DECLS

@@ -1,5 +1,9 @@
-/* file_watch.c - see file_watch.h. `turn` is odd while the writer is at it; readers of the stamp
- * take it before and after. */
+/* file_watch.c - compares the database file's identity, size and modification time with their
+ * last known values.
+ *
+ * The counter `turn` works like a sequence lock. It is odd while the writer is changing the
+ * file, and a checking thread reads it before and after it examines the file.
+ */
 #include "storage/files/file_watch.h"
 
 #include <fcntl.h>
@@ -17,18 +21,18 @@ typedef struct {
 struct QfsFileWatch {
   gatomicrefcount refs;
   char *path;
-  /* constant: the file itself; -1: it is not to be had. Only to look at: closing it gives back no
-   * lock */
+  /* O_PATH descriptor of the database file, or -1 if it could not be opened. Closing such a
+   * descriptor does not release SQLite's locks. Constant. */
   int fd;
-  gboolean is_there; /* constant */
-  int index_fd;      /* constant: the index of its log, as `fd` */
-  int log_fd;        /* constant: the log, as `fd` */
-  gint64 index_size; /* atomic: the greatest that was seen */
-  gint64 path_us;    /* atomic: when the path was followed last */
-  guint turn;        /* atomic */
-  gboolean has_read; /* the writer's: it has used the index since its last glance */
+  gboolean is_there; /* The file existed when the watch was created. Constant. */
+  int index_fd;      /* O_PATH descriptor of the WAL index, or -1. Constant. */
+  int log_fd;        /* O_PATH descriptor of the WAL, or -1. Constant. */
+  gint64 index_size; /* Greatest size of the WAL index seen so far. Atomic. */
+  gint64 path_us;    /* Time at which the path was last resolved. Atomic. */
+  guint turn;        /* Odd while the writer is changing the file. Atomic. */
+  gboolean has_read; /* The writer has used the WAL index since its last check. Writer only. */
   pthread_mutex_t lock;
-  Stamp stamp; /* lock */
+  Stamp stamp; /* Last known state of the file. Protected by `lock`. */
 };
 
 static Stamp stamp_of(const struct stat *st) {
@@ -47,7 +51,7 @@ static gboolean take_stamp(const char *path, Stamp *out) {
   return TRUE;
 }
 
-/* Some milliseconds late, for next to nothing. */
+/* Returns the monotonic time from a very cheap clock that may lag by a few milliseconds. */
 static gint64 coarse_us(void) {
   struct timespec now;
   clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
@@ -65,7 +69,7 @@ QfsFileWatch *qfs_file_watch_new(const char *path) {
   watch->log_fd = open(log, O_PATH | O_CLOEXEC);
   pthread_mutex_init(&watch->lock, NULL);
   watch->is_there = take_stamp(path, &watch->stamp);
-  qfs_file_watch_is_index_cut(watch); /* notes its size */
+  qfs_file_watch_is_index_cut(watch); /* Records the initial size of the WAL index. */
   return watch;
 }
 
@@ -96,7 +100,8 @@ void qfs_file_watch_end(QfsFileWatch *watch) {
   Stamp stamp;
   if (watch->is_there && take_stamp(watch->path, &stamp)) {
     pthread_mutex_lock(&watch->lock);
-    /* Another file under the name is never taken for ours. */
+    /* If another file has taken over the path, keep the old state so that the replacement is
+     * detected. */
     if (stamp.device == watch->stamp.device && stamp.inode == watch->stamp.inode)
       watch->stamp = stamp;
     pthread_mutex_unlock(&watch->lock);
@@ -104,7 +109,8 @@ void qfs_file_watch_end(QfsFileWatch *watch) {
   __atomic_add_fetch(&watch->turn, 1, __ATOMIC_SEQ_CST);
 }
 
-/* `found`, which was looked at since `turn` was read, and what is known. */
+/* Compares the file state `found` with the last known state. Returns a description of the
+ * interference, or NULL. The caller must have read `turn` before it obtained `found`. */
 static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) {
   pthread_mutex_lock(&watch->lock);
   const Stamp known = watch->stamp;
@@ -119,7 +125,7 @@ static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) 
 }
 
 gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch) {
-  /* before it is looked at: it may grow meanwhile */
+  /* Load the known size before calling fstat, because the WAL index may grow concurrently. */
   gint64 known = __atomic_load_n(&watch->index_size, __ATOMIC_SEQ_CST);
   struct stat st;
   if (watch->index_fd < 0 || fstat(watch->index_fd, &st) != 0)

@@ -1,16 +1,20 @@
-/* file_watch.h - is a replica's file still the one that was opened, and written by nobody else?
+/* file_watch.h - detects that another program has deleted, replaced or modified a replica's
+ * database file.
  *
- * In write-ahead logging the file itself changes only when its one writer moves the log into it. So
- * whoever deleted it, put another one in its place or wrote to it is found by its identity, size
- * and time of change. Without that, what a copy of an older time holds, with good checksums, would
- * be served as if it were current.
+ * In WAL mode, the database file changes only when its single writer checkpoints or extends it.
+ * Outside interference therefore shows in the file's identity, size or modification time.
+ * Without this check, an old copy of the file, whose checksums are valid, would be served as
+ * current data.
  *
- * The same is so when somebody cuts the index of the log (replica.db-shm): SQLite finds no page in
- * the log any more, and reads the older one in the file. The index only grows while the replica is
- * open, so its size tells.
+ * Truncating the WAL index (replica.db-shm) has the same effect, because SQLite then misses the
+ * pages in the WAL and reads older ones from the database. The index only grows while the
+ * replica is open, so its size reveals a truncation.
  *
- * Threading: begin, end, note_read and glance_as_writer belong to the writer; anything else to any
- * thread. Shared by reference count.
+ * Threading: only the writer may call qfs_file_watch_begin, qfs_file_watch_end,
+ * qfs_file_watch_note_read and qfs_file_watch_glance_as_writer. Any thread may call the other
+ * functions.
+ * Ownership: a watch is reference-counted.
+ * Errors: a detected problem is returned as a static, human-readable string.
  */
 #pragma once
 
@@ -20,42 +24,50 @@ G_BEGIN_DECLS
 
 typedef struct QfsFileWatch QfsFileWatch;
 
-/* A file that is not there at first (it is behind another file system layer of SQLite) is never
- * missed. */
+/* Starts watching the database file at `path`. If the file does not exist, as with a SQLite VFS
+ * that uses no real files, the watch never reports a problem. */
 QfsFileWatch *qfs_file_watch_new(const char *path);
 QfsFileWatch *qfs_file_watch_ref(QfsFileWatch *watch);
-void qfs_file_watch_unref(QfsFileWatch *watch); /* accepts NULL */
+void qfs_file_watch_unref(QfsFileWatch *watch); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsFileWatch, qfs_file_watch_unref)
 
-/* Around what the writer itself does to the file. */
+/* The writer brackets its own changes to the database file with these two calls, so that they
+ * are not reported as interference. */
 void qfs_file_watch_begin(QfsFileWatch *watch);
 void qfs_file_watch_end(QfsFileWatch *watch);
 
 #define QFS_FILE_WATCH_INDEX_CUT "somebody cut the index of its log"
+/* Returns TRUE if the WAL index is smaller than it was at an earlier check. */
 gboolean qfs_file_watch_is_index_cut(QfsFileWatch *watch);
-/* Is the log (replica.db-wal) shorter than the `bytes` that the writer has put there? SQLite would write on behind a hole, and move the hole's zeros into the file. */
+/* Returns TRUE if the WAL (replica.db-wal) is shorter than the `bytes` that the writer has
+ * written to it. SQLite would continue writing after the resulting hole and later checkpoint the
+ * hole's zeros into the database. */
 gboolean qfs_file_watch_is_log_cut(const QfsFileWatch *watch, gint64 bytes);
 
-/* NULL: all is well; else what happened, for people. Two system calls. */
+/* Checks the database file and the WAL index, using two system calls. Returns a description of
+ * the interference, or NULL if there was none. */
 const char *qfs_file_watch_objection(QfsFileWatch *watch);
-/* The same for who read by a connection that was open before, at a fraction of the cost: the path
- * is followed only every QFS_FILE_WATCH_PATH_US. A file that was written to, deleted or replaced is
- * noticed at once all the same; one that was moved away and goes on under another name, which is
- * the very file that was read, a little later. */
+/* qfs_file_watch_glance is a cheaper form of qfs_file_watch_objection for a caller that has read
+ * through an already open connection. It resolves the path at most once in this many
+ * microseconds. Modification, deletion and replacement are still detected at once. Only a rename
+ * is detected later, and in that case the caller has read the right file anyway. */
 #define QFS_FILE_WATCH_PATH_US (10 * 1000)
 const char *qfs_file_watch_glance(QfsFileWatch *watch);
-/* The same for the writer, which notes each use of the tables. Most of its transactions go to the
- * redo log alone, and those need no look at the index. */
+/* Works like qfs_file_watch_glance, but checks the WAL index only if the writer has used the
+ * tables since the last call. Most transactions touch only the redo log. */
 const char *qfs_file_watch_glance_as_writer(QfsFileWatch *watch);
+/* Notes that the writer has used the tables, so that its next check includes the WAL index. */
 void qfs_file_watch_note_read(QfsFileWatch *watch);
 
 typedef struct {
-  guint64 device, inode; /* inode 0: none */
+  guint64 device, inode; /* Identity of a file. An inode of 0 means no file. */
 } QfsFileId;
 
-/* Does the path lead elsewhere, while the file goes on under another name? Then it was moved, and
- * is not damaged. *out_file (may be NULL) is set only then. Accepts NULL. */
+/* Returns TRUE if the watched file still exists under another name but no longer at its path.
+ * Such a file was moved and is not corrupt. Only in that case is *out_file (may be NULL) set to
+ * its identity. `watch` may be NULL. */
 gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file);
+/* Returns TRUE if `path` currently leads to `file`. */
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* lock_file.c - see lock_file.h. */
+/* lock_file.c - acquires a lock file with flock(2), replacing it if its holder is exiting. */
 #include "storage/files/lock_file.h"
 
 #include "storage/files/plain_file.h"
@@ -10,7 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The file behind `fd` may have been removed by its holder between our open and our lock. */
+/* Returns TRUE if `path` still leads to the file `fd`. The previous holder may have removed the
+ * file between this process's open and flock calls. */
 static gboolean is_still_at(int fd, const char *path) {
   struct stat by_fd, by_path;
   return fstat(fd, &by_fd) == 0 && stat(path, &by_path) == 0 && by_fd.st_ino == by_path.st_ino &&
@@ -22,8 +23,8 @@ static int holder_of(int fd) {
   return pread(fd, text, sizeof text - 1, 0) > 0 ? atoi(text) : 0;
 }
 
-/* Of several who find the file left one removes it, and none the new one: they do so one after
- * another. */
+/* Removes an abandoned lock file. A lock on the parent directory serialises competing processes,
+ * so that only one of them removes the file and none removes its replacement. */
 static gboolean give_way(int fd, const char *path) {
   g_autofree char *parent = g_path_get_dirname(path);
   const int dir = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -1,10 +1,13 @@
-/* lock_file.h - one process at a time: a file that is locked by who uses what lies beside it, and
- * tells which process that is.
+/* lock_file.h - a lock file that gives one process exclusive use of a directory and records its
+ * PID.
  *
- * A process that was killed while a disk hangs keeps its locks until that disk answers (exiting_process.h).
- * Where the caller finds that this is no matter here, a new file takes the place of the locked one.
+ * A process that is killed while a disk hangs keeps its locks until the disk responds
+ * (exiting_process.h). If the caller determines that such a process can no longer touch the
+ * protected files, a new lock file replaces the locked one. Apart from this case, only the
+ * process that holds the lock may delete the file.
  *
- * Any thread. The file is never deleted but by who has it, or to give way.
+ * Threading: any thread may call these functions.
+ * Errors: functions return FALSE and set errno.
  */
 #pragma once
 
@@ -12,20 +15,23 @@
 
 G_BEGIN_DECLS
 
-/* that process, which has it, does nothing here any more */
+/* Callback that returns TRUE if process `pid`, which holds the lock, can no longer access the
+ * protected files. */
 typedef gboolean (*QfsLockIsLeft)(int pid, gconstpointer data);
 
 typedef struct {
-  int fd;            /* open and locked; closing it gives the lock back */
-  gboolean was_left; /* a process that is dying had it, and still has what else it locked */
-  gboolean is_new;   /* there was no file */
-  int holder;        /* not taken: who has it; 0: it is not known */
+  int fd; /* The open, locked file. Closing it releases the lock. */
+  /* The lock was taken over from an exiting process, which still holds its other locks. */
+  gboolean was_left;
+  gboolean is_new; /* The lock file did not exist before. */
+  int holder;      /* If the lock was not acquired, the PID of its holder, or 0 if unknown. */
 } QfsLockFile;
 
-/* FALSE: errno, which is EWOULDBLOCK where somebody has it. */
+/* Acquires the lock file at `path`, creating it if necessary. Does not wait for the holder. On
+ * failure returns FALSE and sets errno, which is EWOULDBLOCK if another process holds the lock. */
 gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsLeft is_left,
                             gconstpointer data);
-/* Writes down that it is this process's. FALSE: errno. */
+/* Writes this process's PID into the lock file. On failure returns FALSE and sets errno. */
 gboolean qfs_lock_file_sign(const QfsLockFile *file);
 
 G_END_DECLS

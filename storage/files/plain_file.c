@@ -1,4 +1,4 @@
-/* plain_file.c - see plain_file.h. */
+/* plain_file.c - opens and reads regular files without following links or blocking on FIFOs. */
 #include "storage/files/plain_file.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
-/* plain_file.h - files in directories that others may write to.
+/* plain_file.h - safe opening of regular files in directories that other users may write to.
  *
- * Any thread.
+ * Any thread may call these functions. They report errors through errno.
  */
 #pragma once
 
@@ -8,13 +8,16 @@
 
 G_BEGIN_DECLS
 
-/* As open(2), but only of a regular file that is there by this very name, or, with O_CREAT, is
- * made: who can write to the directory may have put a pipe there, which waits for ever, or a link
- * to a file elsewhere. -1: it can't be opened, or is something else (EINVAL, ELOOP, EISDIR). */
+/* Works like open(2), but opens only a regular file and does not follow a final symbolic link.
+ * Anyone with write access to the directory could have put a FIFO there, which would block
+ * forever, or a link to another file. Returns -1 on failure. If the path is not a regular file,
+ * errno is EINVAL, ELOOP or EISDIR. */
 int qfs_plain_open(const char *path, int flags);
-/* The beginning of such a file as text, newly allocated; NULL: errno. */
+/* Reads up to bytes_max bytes from the start of a regular file into a newly allocated string. On
+ * failure returns NULL and sets errno. */
 char *qfs_plain_read(const char *path, gsize bytes_max);
-/* g_strerror, with a word for what qfs_plain_open refuses. */
+/* Works like g_strerror, but explains the errors with which qfs_plain_open rejects a file that
+ * is not regular. */
 const char *qfs_plain_strerror(int code);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* side_file.c - see side_file.h. */
+/* side_file.c - opens and closes a replica's auxiliary files through SQLite's default VFS. */
 #include "storage/files/side_file.h"
 
 gboolean qfs_side_file_is_there(const char *path) {
@@ -10,7 +10,8 @@ gboolean qfs_side_file_is_there(const char *path) {
 
 sqlite3_file *qfs_side_file_open(const char *path, gboolean writes) {
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
-  /* As a journal, whose directory SQLite's VFS syncs with it. */
+  /* Open the file as a journal, because SQLite's VFS then syncs the directory together with the
+   * file. */
   int flags = SQLITE_OPEN_MAIN_JOURNAL |
               (writes ? SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE : SQLITE_OPEN_READONLY);
   sqlite3_file *file = g_malloc0((gsize)vfs->szOsFile);

@@ -1,7 +1,11 @@
-/* side_file.h - a file of ours beside a replica's: reached through SQLite's default VFS, as the
- * replica's own files are, so that whatever stands there for a test or a simulation has it, too.
+/* side_file.h - access to the auxiliary files of a replica, such as the redo log and the chunk
+ * file.
  *
- * Threading: none of its own.
+ * These files are opened through SQLite's default VFS, like the database. A VFS that a test or
+ * the simulator installs therefore covers them too.
+ *
+ * The functions keep no state and may be called from any thread. They report failure only
+ * through their return values.
  */
 #pragma once
 
@@ -11,12 +15,13 @@
 
 G_BEGIN_DECLS
 
-/* A regular file. To be asked before opening for reading: opening what is not there is an error
- * that SQLite logs, and opening what is no file may wait for ever. */
+/* Returns TRUE if `path` exists and is a regular file. Call this before opening a file for
+ * reading, because SQLite logs an error for a missing file, and opening a special file may block
+ * forever. */
 gboolean qfs_side_file_is_there(const char *path);
-/* For writing it is made when there is none, and its first sync syncs its directory, too. NULL: it
- * can't be opened. */
+/* Opens the file through SQLite's VFS, or returns NULL on failure. With `writes`, a missing file
+ * is created, and the first sync also syncs its directory. */
 sqlite3_file *qfs_side_file_open(const char *path, gboolean writes);
-void qfs_side_file_close(sqlite3_file *file); /* accepts NULL */
+void qfs_side_file_close(sqlite3_file *file); /* Closes and frees the file. Accepts NULL. */
 
 G_END_DECLS

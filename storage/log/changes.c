@@ -1,4 +1,4 @@
-/* changes.c - see changes.h. */
+/* changes.c - allocates and clears the list of a transaction's buffered changes. */
 #include "storage/log/changes.h"
 
 QfsChanges *qfs_changes_new(void) {

@@ -1,4 +1,5 @@
-/* memtable.c - see memtable.h. */
+/* memtable.c - the in-memory table of buffered changes, and the process-wide registry through
+ * which a replica's writer and readers share it. */
 #include "storage/log/memtable.h"
 
 #include <pthread.h>

@@ -1,15 +1,18 @@
-/* memtable.h - what of a replica is not in SQLite's file yet, for its writer and its readers: the
- * newest records, chunks with their bytes in blocks, intents.
+/* memtable.h - the in-memory table of a replica's committed changes that are not yet in SQLite.
+ *
+ * The memtable holds the newest records, chunk locations and intents. The writer and all readers
+ * of one database file in a process share one memtable.
  *
  * Invariants
- *  M1. A record in here is newer than the row of its key, or the very version with a higher number
- *      of its operation.
- *  M2. It leaves after SQLite committed it: who finds nothing here, and looks into the file then,
- *      misses nothing.
- *  M3. While no writer is there, it is empty; who reads then takes the redo log from the disk
- *      (write_buffer.c).
+ *  M1. A record in the memtable is newer than the SQLite row of its key, or is the same version
+ *      with a higher sequence number.
+ *  M2. An entry is removed only after SQLite has committed it. A reader that checks the memtable
+ *      first and the database second therefore misses nothing.
+ *  M3. The memtable is empty while the replica has no writer. Readers then load the redo log
+ *      from disk (write_buffer_read.c).
  *
- * All replica objects of a process for one file share one. Threading: any.
+ * Threading: any thread may call these functions. They cannot fail.
+ * Ownership: the caller owns the returned arrays and records.
  */
 #pragma once
 
@@ -19,35 +22,39 @@ G_BEGIN_DECLS
 
 typedef struct QfsMemtable QfsMemtable;
 
-/* The one of the replica's file that `file` identifies; to be released once per call. NULL: one
- * that is nobody else's. */
+/* Returns the shared memtable of the database that `file` identifies, or a private memtable if
+ * `file` is NULL. Each call must be paired with qfs_memtable_release. */
 QfsMemtable *qfs_memtable_get(const char *file);
-void qfs_memtable_release(QfsMemtable *table); /* accepts NULL */
+void qfs_memtable_release(QfsMemtable *table); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMemtable, qfs_memtable_release)
 
-/* A writer comes or goes; either empties it. */
+/* Records that a writer has opened or closed the replica. In both cases the memtable is emptied. */
 void qfs_memtable_set_writer(QfsMemtable *table, gboolean has_writer);
 gboolean qfs_memtable_has_writer(QfsMemtable *table);
 
-/* All at once. Chunks that are replaced are appended to `replaced` (QfsPlaced). */
+/* Adds all `changes` atomically. Chunks that they replace are appended to `replaced` (an array
+ * of QfsPlaced). */
 void qfs_memtable_put(QfsMemtable *table, const QfsChanges *changes, GArray *replaced);
 void qfs_memtable_clear(QfsMemtable *table);
-guint qfs_memtable_size(QfsMemtable *table);                       /* records, chunks and intents */
-QfsRecord *qfs_memtable_find(QfsMemtable *table, const char *key); /* a reference; NULL: not here */
+/* Returns the total number of records, chunks and intents in the memtable. */
+guint qfs_memtable_size(QfsMemtable *table);
+/* Returns a new reference to the record of `key`, or NULL if the memtable has none. */
+QfsRecord *qfs_memtable_find(QfsMemtable *table, const char *key);
 
-/* The chunk of (object, index) with the greatest version <= max_version; *out_newer (set in any
- * case): there is a greater one. FALSE: it is not here. */
+/* Finds the chunk of (object, index) with the greatest version <= max_version. Returns FALSE if
+ * the memtable has none. Always sets *out_newer to whether the memtable has a greater version. */
 gboolean qfs_memtable_find_chunk(QfsMemtable *table, QfsObjectId object, guint64 index,
                                  guint64 max_version, QfsPlaced *out, gboolean *out_newer);
-/* At most `limit` of those after `after` (NULL: from the first), in the order of
- * qfs_chunk_order. */
+/* Returns at most `limit` chunks (QfsPlaced) in the order of qfs_chunk_order, starting after
+ * `after`, or at the first chunk if that is NULL. */
 GArray *qfs_memtable_chunks(QfsMemtable *table, const QfsChunk *after, guint limit);
 
-/* Records of directory `dir`, names > after, in the order of qfs_key_order. */
+/* Returns the records in directory `dir` whose names sort after `after`, in the order of
+ * qfs_key_order. */
 GPtrArray *qfs_memtable_children(QfsMemtable *table, const char *dir, const char *after);
 
-/* Each once: records in the order of qfs_key_order, chunks in that of qfs_chunk_order, intents by
- * id. */
+/* Returns the whole content of the memtable, without duplicates. Records are sorted by
+ * qfs_key_order, chunks by qfs_chunk_order, and intents by id. */
 QfsChanges *qfs_memtable_all(QfsMemtable *table);
 
 G_END_DECLS

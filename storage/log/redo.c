@@ -1,4 +1,5 @@
-/* redo.c - see redo.h. */
+/* redo.c - encodes, appends, syncs and loads the entries of the redo log. redo.h describes the
+ * format. */
 #include "storage/log/redo.h"
 
 #include "storage/broken.h"
@@ -9,41 +10,49 @@
 #include <xxhash.h>
 
 #define HEAD_BYTES 12
-/* No entry is longer: what claims to be is none. */
+/* Maximum size of an entry. An entry that claims to be longer is invalid. */
 #define ENTRY_MAX_BYTES (4u << 20)
-/* No log is longer: what is behind that is somebody else's. */
+/* Maximum size of the log. Bytes beyond this offset were not written by quorumfs and are
+ * ignored. */
 #define FILE_MAX_BYTES (8u << 20)
-/* By so much the file grows ahead of what is synced. */
+/* Number of zero bytes that a sync preallocates after the last entry. */
 #define AHEAD_BYTES (64u << 10)
-/* timestamp, seq, rdev, size, four times, object (2), tail_offset, digest, number, birth; kind,
- * mode, uid, gid, nlink, four lengths, and how much of the tail is left out (R5). */
+/* A logged record begins with WIDE 64-bit fields: timestamp, seq, rdev, size, four times, object
+ * (two fields), tail_offset, digest, number and birth. NARROW 32-bit fields follow: kind, mode,
+ * uid, gid, nlink, the lengths of key, tail, xattrs and spans, and the number of tail bytes
+ * omitted because they repeat the previous record. */
 #define NARROW 10
 #define WIDE 14
 #define FIXED_BYTES (WIDE * 8 + NARROW * 4)
-/* A chunk is written as a record of this kind: version, seq, is_patch, index, offset, checksum,
- * -, -, object (2), place, -; the rest is 0. */
+/* A chunk is logged as a record of this kind. Its 64-bit fields are version, seq, is_patch,
+ * index, offset, checksum, two unused fields, object (two fields) and location. All other fields
+ * are 0. */
 #define KIND_CHUNK 255
-/* An intent likewise: id, number of records that follow and are its own (0: it is removed). */
+/* An intent is logged as a record of this kind. Its fields are the id and the number of
+ * following records that belong to the intent. A count of 0 means that the intent is removed. */
 #define KIND_INTENT 254
-/* A copy likewise: its place. Its bytes follow. */
+/* A copy of chunk data is logged as a record of this kind, followed by the data. Its only field
+ * is the data's location in the chunk file. */
 #define KIND_COPY 253
-/* R6. So many bytes of chunks a sync copies at most, and all syncs of one log. */
+/* Maximum bytes of chunk data that are copied into the log by one sync, and by all syncs since
+ * the log was restarted. */
 #define SYNC_COPIES_MAX_BYTES (128u << 10)
 #define COPIES_MAX_BYTES (4u << 20)
 
 struct QfsRedo {
   char *path;
-  sqlite3_file *file; /* NULL: not open */
-  gboolean is_gone;   /* deleted, and not made again by us */
-  gsize at;           /* of the next entry */
-  gsize ahead;        /* the open file has this many bytes at least */
-  guint64 chain;      /* seed of its sum */
-  gboolean has_rest;  /* behind `at` there may be what would count one day */
-  gboolean is_synced; /* every entry is on stable storage */
-  GByteArray *entry;  /* being built */
-  QfsRecord *last;    /* R5: the last record before `at`; NULL: the next one leaves nothing out */
-  GArray *unsynced;   /* QfsPlaced of entries since the last sync */
-  gsize copies_bytes; /* of the entries of copies before `at` */
+  sqlite3_file *file; /* NULL while the file is closed. */
+  gboolean is_gone;   /* The file was deleted and has not been opened since. */
+  gsize at;           /* File offset of the next entry. */
+  gsize ahead;        /* The open file is known to have at least this many bytes. */
+  guint64 chain;      /* Seed for the checksum of the next entry. */
+  gboolean has_rest;  /* The file may have stale entries after `at` that could become valid. */
+  gboolean is_synced; /* Every entry is on stable storage. */
+  GByteArray *entry;  /* Buffer for the entry that is being built. */
+  /* The last logged record, whose tail the next record may omit. NULL if there is none. */
+  QfsRecord *last;
+  GArray *unsynced;   /* The chunks (QfsPlaced) logged since the last sync. */
+  gsize copies_bytes; /* Total size of the entries that hold copies of chunk data. */
 };
 
 QfsRedo *qfs_redo_new(const char *dir) {
@@ -79,8 +88,8 @@ static gboolean open_file(QfsRedo *redo, gboolean writes) {
   return redo->file != NULL;
 }
 
-/* Opened anew by the next append: what somebody deleted or exchanged meanwhile is not written to
- * for ever. */
+/* Restarting closes the file, so that the next append reopens it by name. Otherwise a log file
+ * that was deleted or replaced would be written to indefinitely. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   close_file(redo);
   redo->at = redo->copies_bytes = 0;
@@ -112,7 +121,7 @@ void qfs_redo_delete(QfsRedo *redo) {
   redo->is_gone = TRUE;
 }
 
-/* ---- records as bytes ---- */
+/* ---- encoding and decoding records ---- */
 
 gsize qfs_redo_record_size(const QfsRecord *record) {
   return FIXED_BYTES + strlen(record->key) + g_bytes_get_size(record->tail) +
@@ -147,7 +156,8 @@ static void set_last(QfsRedo *redo, const QfsRecord *record) {
   redo->last = record != NULL ? qfs_record_ref(record) : NULL;
 }
 
-/* R5. */
+/* Returns the number of leading tail bytes that `record` can omit because they equal the whole
+ * tail of the previous record `last`. */
 static gsize repeated_bytes(const QfsRecord *last, const QfsRecord *record) {
   if (last == NULL || strcmp(last->key, record->key) != 0)
     return 0;
@@ -264,7 +274,7 @@ static void take_chunk(const guint8 **from, GArray *out) {
   *from += FIXED_BYTES;
 }
 
-/* R5. */
+/* Reconstructs a tail by appending `rest` to the tail of the previous record `last`. */
 static GBytes *whole_tail(const QfsRecord *last, GBytes *rest) {
   gsize len, rest_len;
   gconstpointer bytes = g_bytes_get_data(last->tail, &len);
@@ -277,7 +287,8 @@ static GBytes *whole_tail(const QfsRecord *last, GBytes *rest) {
   return g_bytes_new_take(tail, len + rest_len);
 }
 
-/* NULL: what is left there is no record. */
+/* Decodes the record at *from and advances *from. Returns NULL if the remaining bytes do not
+ * form a record. */
 static QfsRecord *get_record(const QfsRecord *last, const guint8 **from, const guint8 *end) {
   guint64 wide[WIDE];
   guint32 narrow[NARROW];
@@ -323,12 +334,13 @@ static QfsRecord *get_record(const QfsRecord *last, const guint8 **from, const g
 
 /* ---- entries ---- */
 
-/* Over the length and the records. */
+/* Returns the checksum of a log entry, which covers its length and its payload. */
 static guint64 sum_of(const guint8 *entry, gsize len, guint64 chain) {
   return XXH3_64bits_withSeed(entry + HEAD_BYTES, len - HEAD_BYTES, chain ^ (guint64)len);
 }
 
-/* Where the content of an entry of at most `len` bytes goes; NULL: none can be written. */
+/* Starts a log entry of at most `len` bytes and returns the buffer for its payload. Returns NULL
+ * if the entry cannot be appended. */
 static guint8 *begin_entry(QfsRedo *redo, gsize len) {
   if (redo->has_rest || len > ENTRY_MAX_BYTES || redo->at + len > FILE_MAX_BYTES ||
       !open_file(redo, TRUE))
@@ -344,7 +356,7 @@ static gboolean write_entry(QfsRedo *redo, const guint8 *end) {
   qfs_put_u64(qfs_put_u32(redo->entry->data, (guint32)(len - HEAD_BYTES)), sum);
   if (redo->file->pMethods->xWrite(redo->file, redo->entry->data, (int)len,
                                    (sqlite3_int64)redo->at) != SQLITE_OK) {
-    redo->has_rest = TRUE; /* it may have been written all the same */
+    redo->has_rest = TRUE; /* The entry may have reached the file despite the error. */
     set_last(redo, NULL);
     qfs_redo_cut(redo);
     return FALSE;
@@ -371,7 +383,8 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   return TRUE;
 }
 
-/* R6. FALSE: their blocks are to be synced. */
+/* Appends an entry with copies of the unsynced chunk data. Returns FALSE if there is too much
+ * data or the append fails. The caller must then sync the chunk file. */
 static gboolean copy_unsynced(QfsRedo *redo, QfsBlocks *blocks) {
   gsize len = HEAD_BYTES;
   for (guint i = 0; i < redo->unsynced->len; i++)
@@ -392,9 +405,9 @@ static gboolean copy_unsynced(QfsRedo *redo, QfsBlocks *blocks) {
   return TRUE;
 }
 
-/* A sync of bytes that lie within the file writes these alone; where it grew, its inode or the
- * filesystem's journal, too. Zeros are no entry, and where there is no space for them nothing is
- * lost. */
+/* Preallocates the log by writing zeros after its end. Syncing bytes inside a file writes only
+ * those bytes, whereas syncing a file that has grown also writes its inode or the file system's
+ * journal. Zeros are not a valid entry, and a failure to write them is harmless. */
 static void grow_ahead(QfsRedo *redo) {
   static const guint8 zeros[AHEAD_BYTES];
   sqlite3_int64 size = 0;
@@ -407,7 +420,8 @@ static void grow_ahead(QfsRedo *redo) {
     redo->ahead = redo->at + AHEAD_BYTES;
 }
 
-/* The first sync of a file that SQLite's VFS opened to make it syncs its directory, too. */
+/* SQLite's VFS also syncs the directory on the first sync of a file that was opened for
+ * creation, so the log's name becomes durable too. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   const int flags = SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY;
   if (redo->unsynced->len > 0 && !copy_unsynced(redo, blocks) &&
@@ -420,7 +434,7 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks) {
   return redo->is_synced = redo->file->pMethods->xSync(redo->file, flags) == SQLITE_OK;
 }
 
-/* As much of the file as can count. FALSE: it can't be read. */
+/* Reads the log file up to its maximum valid size. Returns FALSE on a read error. */
 static gboolean read_file(QfsRedo *redo, GBytes **out_bytes) {
   sqlite3_int64 size = 0;
   if (!open_file(redo, FALSE))
@@ -429,14 +443,15 @@ static gboolean read_file(QfsRedo *redo, GBytes **out_bytes) {
   const gsize len = (gsize)CLAMP(size, 0, FILE_MAX_BYTES);
   g_autofree guint8 *data = g_malloc(len + 1);
   ok = ok && (len == 0 || redo->file->pMethods->xRead(redo->file, data, (int)len, 0) == SQLITE_OK);
-  close_file(redo); /* it was opened for reading only */
+  close_file(redo); /* The file was opened read-only, so an append must reopen it. */
   redo->has_rest = !ok || size > 0;
   if (ok)
     *out_bytes = g_bytes_new_take(g_steal_pointer(&data), len);
   return ok;
 }
 
-/* FALSE: there is none, or one that is damaged. */
+/* Decodes the next record and appends it to `out`. Returns FALSE if the record is missing or
+ * invalid. */
 static gboolean take_record(QfsRedo *redo, const guint8 **from, const guint8 *end, GPtrArray *out) {
   QfsRecord *record = get_record(redo->last, from, end);
   set_last(redo, record);
@@ -458,8 +473,9 @@ static gboolean take_intent(QfsRedo *redo, const guint8 **from, const guint8 *en
   return TRUE;
 }
 
-/* Where the bytes of logged chunks are. Bytes that are missing end the log: power failed before
- * they were written. Bytes that can't be read say nothing of the kind. */
+/* The source of chunk data while the log is loaded. Missing data ends the log, because it means
+ * that power failed before the data was written. A read error proves no such thing, so it sets
+ * `failed` instead. */
 typedef struct {
   QfsBlocks *blocks;
   gboolean failed;
@@ -483,7 +499,8 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
   return TRUE;
 }
 
-/* What one entry has, all or nothing. */
+/* Appends the changes of one log entry to `out`. If any part is invalid, appends nothing and
+ * returns FALSE. */
 static gboolean take_entry(QfsRedo *redo, const guint8 *entry, gsize len, ChunkSource *source,
                            QfsChanges *out) {
   const guint records = out->records->len, chunks = out->chunks->len, intents = out->intents->len;
@@ -495,7 +512,8 @@ static gboolean take_entry(QfsRedo *redo, const guint8 *entry, gsize len, ChunkS
   return FALSE;
 }
 
-/* The length of the entry at `at`, whose sum is seeded with `chain`; 0: its sum is wrong. */
+/* Returns the length of the log entry at offset `at`, or 0 if its length or checksum is invalid.
+ * `chain` is the seed of the checksum. */
 static gsize entry_length(const guint8 *data, gsize size, gsize at, guint64 chain) {
   if (size - at < HEAD_BYTES)
     return 0;
@@ -506,7 +524,8 @@ static gsize entry_length(const guint8 *data, gsize size, gsize at, guint64 chai
              : 0;
 }
 
-/* R6. A copy stands behind the entry that needs it. */
+/* Passes all copies of chunk data in the log to `blocks`. This needs a separate first pass,
+ * because a copy is logged after the entry that refers to the data. */
 static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks *blocks) {
   qfs_blocks_forget_copies(blocks);
   for (gsize at = 0, len; (len = entry_length(data, size, at, chain)) > 0; at += len) {
@@ -523,7 +542,8 @@ static void find_copies(const guint8 *data, gsize size, guint64 chain, QfsBlocks
   }
 }
 
-/* The entry at `at`; FALSE: there is none that counts. */
+/* Loads the log entry at redo->at and advances past it. Returns FALSE if there is no valid
+ * entry. */
 static gboolean next_entry(QfsRedo *redo, const guint8 *data, gsize size, ChunkSource *source,
                            QfsChanges *out) {
   const guint8 *entry = data + redo->at;
@@ -554,6 +574,6 @@ gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChange
   while (next_entry(redo, data, size, &source, changes)) {
   }
   g_array_append_vals(redo->unsynced, changes->chunks->data, changes->chunks->len);
-  set_last(redo, NULL); /* it may be of an entry that does not count */
+  set_last(redo, NULL); /* The last decoded record may belong to an invalid entry. */
   return !source.failed || BROKEN(storage_redo_ends_at_read_error);
 }

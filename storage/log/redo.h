@@ -1,37 +1,44 @@
-/* redo.h - the redo log of a replica: transactions that are not in SQLite's file yet.
+/* redo.h - the redo log, which holds a replica's transactions that are not yet in SQLite.
  *
- * One append of some hundred bytes is what a put costs instead of a transaction of SQLite.
- * write_buffer.h says when the log is written, and moves what is in it into the file.
+ * With the redo log, a put costs one append of a few hundred bytes instead of a SQLite
+ * transaction. write_buffer.h describes when the log is written and when its content moves into
+ * the database.
  *
- * Format of replica.db-redo: entries one behind the other from the start of the file, numbers
- * big-endian:
- *   u32 length of what follows the sum, u64 sum, records (their fields in the order of QfsRecord,
- *   see redo.c), then, as records of kinds of their own, chunks without their bytes, which are in
- *   blocks (chunk_file.h), and intents, each before its records. An entry of *copies* has nothing
- *   but places, each before the bytes that belong there.
- * The sum is XXH3 over the rest of the entry, seeded with the sum of the entry before, the first
- * one's with the *salt*.
+ * The file replica.db-redo is a sequence of entries. All numbers are big-endian. An entry
+ * consists of the length of its payload (u32), a checksum (u64) and the payload. The payload
+ * contains records, then chunks, then intents, each of which is followed by its own records.
+ * Chunks and intents are encoded like records of special kinds (see redo.c). A chunk has only
+ * the location of its data in the chunk file (chunk_file.h). A separate type of entry holds
+ * copies of chunk data, each preceded by its location.
+ *
+ * The checksum is the XXH3 of the payload, seeded with the payload's length and the previous
+ * entry's checksum. The first entry is seeded with a random number, the salt.
  *
  * Invariants
- *  R1. The salt is in SQLite's file, drawn anew in each transaction there, which has the log's
- *      content, too: from that commit on nothing in the log counts, and the next entry overwrites
- *      it from the start. So entries never count for a state of the file that lacks a transaction
- *      from before them, as a loss of power may leave it.
- *  R2. Entries count up to the first whose sum is wrong, as frames do in SQLite's log: what a loss
- *      of power leaves is a beginning of what was appended to this very state of the file, or
- *      nothing. An entry whose chunks' bytes are not what they were, and have no copy, is wrong,
- *      too: so nobody has to wait until they are on stable storage before it is written.
- *  R3. A failed append changes nothing: its place is the next one's.
- *  R4. What does not count never will: behind the last entry there are only zeros, which the file
- *      grows ahead by, or entries of another salt when the next one is appended. (An entry that was
- *      damaged and is written again, byte for byte, would otherwise bring back those that followed
- *      it.)
- *  R5. A record leaves out the tail of the record before it, if that is of its key and its own tail
- *      begins so. So chmod and an append log what they change, and not the value.
- *  R6. A sync flushes the disk once if few bytes of chunks came since the last one: it logs copies
- *      of them, and leaves their blocks unsynced. Loading hands the copies to the blocks.
+ *  R1. The salt is stored in the database. Every SQLite transaction includes the log's content
+ *      and stores a new salt. Its commit invalidates the whole log, which is then overwritten
+ *      from the start. So even after a power failure, entries are never replayed on a database
+ *      that lacks an earlier transaction.
+ *  R2. Entries are valid up to the first one with a wrong checksum, like frames in SQLite's WAL.
+ *      A power failure leaves a possibly empty prefix of the entries appended for this state of
+ *      the database. An entry is also invalid if the data of one of its chunks is wrong and the
+ *      log has no copy of it. Chunk data therefore need not be synced before its entry is
+ *      written.
+ *  R3. A failed append changes nothing. The next entry is written at the same offset.
+ *  R4. An invalid entry never becomes valid. When an entry is appended, the rest of the file
+ *      contains only preallocated zeros or entries with another salt. Otherwise, rewriting a
+ *      corrupt entry with identical bytes would revive the entries after it.
+ *  R5. If a record has the same key as the preceding record, and its tail begins with that
+ *      record's tail, the repeated bytes are omitted. A chmod or an append thus logs only the
+ *      change and not the whole value.
+ *  R6. If little chunk data was written since the last sync, a sync flushes the disk only once.
+ *      It copies the data into the log and leaves the chunk file unsynced. Loading the log
+ *      passes these copies to the chunk file.
  *
- * Goes through SQLite's default VFS, as the file itself does. Threading: one thread at a time.
+ * The log is accessed through SQLite's default VFS, like the database.
+ *
+ * Threading: one thread at a time may use an object. Calls block on disk I/O.
+ * Errors: functions return FALSE on failure and give no further detail.
  */
 #pragma once
 
@@ -41,31 +48,35 @@ G_BEGIN_DECLS
 
 typedef struct QfsRedo QfsRedo;
 
-/* Of the replica in `dir`. Touches no file. */
+/* Creates the object for the redo log of the replica in `dir`, without accessing any file. */
 QfsRedo *qfs_redo_new(const char *dir);
-void qfs_redo_free(QfsRedo *redo); /* accepts NULL */
+void qfs_redo_free(QfsRedo *redo); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
 
-/* Appends what the file has under this salt to `changes`, with the bytes of chunks in `blocks`, and
- * goes on behind it. A file that is not there has nothing. FALSE: it is there and can't be read,
- * or the bytes of a chunk can't. */
+/* Appends the log's valid entries for `salt` to `changes`, and positions the log after them.
+ * Chunk data is verified against `blocks`. A missing file counts as an empty log. Returns FALSE
+ * if the log or the data of a chunk cannot be read. */
 gboolean qfs_redo_load(QfsRedo *redo, guint64 salt, QfsBlocks *blocks, QfsChanges *changes);
-/* After loading, for who appends: takes away what is behind the last entry (R4). Until that is
- * possible nothing can be appended. */
+/* Truncates the file after the last valid entry, so that stale entries cannot become valid
+ * again. A writer calls this after qfs_redo_load. Appends fail until the truncation has
+ * succeeded. */
 void qfs_redo_cut(QfsRedo *redo);
-/* The salt in SQLite's file is this one now. */
+/* Starts an empty log. The caller has just committed `salt` to the database. */
 void qfs_redo_restart(QfsRedo *redo, guint64 salt);
-/* One entry; makes the file when there is none. FALSE: it can't be written. */
+/* Appends `changes` as one entry, creating the file if necessary. Does not sync. Returns FALSE
+ * if the entry cannot be written. */
 gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes);
-/* All entries are on stable storage, with the bytes of their chunks. FALSE: unknown; what the files
- * have of them on the disk may be less than they show. */
+/* Puts all entries and the data of their chunks on stable storage. After a result of FALSE, the
+ * disk may hold less than reading the files shows. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsBlocks *blocks);
-/* Bytes of all entries since it was started anew, but for copies: those are 4 MiB at most. */
+/* Returns the bytes of all entries since the log was restarted. Copies of chunk data, which take
+ * at most 4 MiB, are not counted. */
 gsize qfs_redo_size(const QfsRedo *redo);
-/* Deletes the file, which has nothing that counts. */
+/* Deletes the log file, which must not contain valid entries. */
 void qfs_redo_delete(QfsRedo *redo);
 
-/* Bytes that they take in an entry, at most. */
+/* These functions return the maximum number of bytes that a record, or an entry with `changes`,
+ * takes in the log. */
 gsize qfs_redo_record_size(const QfsRecord *record);
 gsize qfs_redo_entry_size(const QfsChanges *changes);
 

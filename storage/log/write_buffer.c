@@ -1,11 +1,11 @@
-/* write_buffer.c - see write_buffer.h.
+/* write_buffer.c - transactions, flushing and recovery of the write buffer (see write_buffer.h).
  *
- * A transaction begins in the write buffer, without SQLite. Its records are `staged` until commit
- * appends them to the redo log. The first call that needs the tables settles it: SQLite's
- * transaction begins, with everything that is in the write buffer, then what was staged, and from
- * there on the calls go through.
+ * A transaction begins without involving SQLite. Its changes collect in `staged` until the
+ * commit appends them to the redo log. The first call that needs the tables turns it into a
+ * SQLite transaction, which receives first the contents of the write buffer and then the staged
+ * changes. All later calls of that transaction go directly to the tables.
  *
- * One thread at a time per object.
+ * Only one thread at a time may use an object.
  */
 #include "storage/log/write_buffer_private.h"
 
@@ -19,39 +19,42 @@
 #include <sys/statvfs.h>
 #include <time.h>
 
-/* A longer record goes to the tables at once. */
+/* A record larger than this bypasses the write buffer and goes directly to the tables. */
 #define RECORD_MAX_BYTES (QFS_INLINE_MAX + 4096)
-/* So much is in the write buffer at most ... */
+/* Maximum size of the write buffer, in bytes of redo log and in number of entries. */
 #define BUFFER_MAX_BYTES (2048 * 1024)
 #define BUFFER_MAX_RECORDS 4096
-/* A longer transaction is SQLite's from there on: what is staged is searched from its end. */
+/* A transaction with more records or chunks than this becomes a SQLite transaction, because
+ * staged changes are searched linearly. */
 #define STAGED_MAX_RECORDS 512
-/* ... and from here on it is moved when there is time. Nodes at different times, lest a put should
- * wait for all of them. */
+/* Size of the redo log at which the next checkpoint flushes the write buffer. The threshold
+ * differs between nodes, so that a put does not have to wait for all of them to flush at once. */
 #define BUFFER_DUE_BYTES (256 * 1024)
 #define BUFFER_DUE_STAGGER (48 * 1024)
 #define STAGGERED 5
-/* With less free on its disk nothing waits: up to 64 nodes may be there, and what waits takes space
- * once more when it moves. */
+/* With less free disk space than this, the write buffer is not used. Up to 64 nodes may share
+ * the disk, and buffered changes need space a second time when they are flushed. */
 #define SPACIOUS_BYTES (64u << 20)
-/* Nobody fills so much in so short a time: the next look can wait. */
+/* With at least PLENTY_BYTES free, the disk cannot fill up within PLENTY_MS, so free space is
+ * not checked again during that time. */
 #define PLENTY_BYTES (1u << 30)
 #define PLENTY_MS 20
-/* With less than this the log of SQLite is moved whenever there is time, and its file cut: it is
- * those who share the disk that may be refused for want of it (node.c wants up to some 12 MiB
- * before a write), and this replica does not hear of it. */
+/* With less free disk space than this, every checkpoint empties and truncates SQLite's WAL.
+ * Other nodes on the same disk may be refusing writes for lack of space (node.c requires up to
+ * about 12 MiB), and this replica would not learn of that. */
 #define TIGHT_BYTES (16u << 20)
-/* Bytes of chunks that may be in blocks, and not on stable storage, before what is in the write
- * buffer moves, which waits for them ... */
+/* Maximum bytes of buffered chunk data, which may still be unsynced. Beyond this, a commit
+ * flushes the write buffer and waits for the data to be synced. */
 #define DATA_MAX_BYTES (64u << 20)
-/* ... and from where on it is moved when there is time. */
+/* Bytes of buffered chunk data at which the next checkpoint flushes the write buffer. */
 #define DATA_DUE_BYTES (24u << 20)
 #define DATA_DUE_STAGGER (6u << 20)
-/* With little space on the disk chunks go to the free pages of SQLite's file while it has so many,
- * else to blocks: only those give their space back once they are deleted. */
+/* When disk space is low, chunk data is stored in the database as long as it has this many free
+ * pages. Otherwise the data goes to the chunk file, because only that file returns space to the
+ * file system after a deletion. */
 #define PAGES_USED 256
 
-/* ---- moving what is in the write buffer into the tables ---- */
+/* ---- flushing the write buffer into the tables ---- */
 
 static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError **error) {
   if (intent->records != NULL)
@@ -67,7 +70,8 @@ static gboolean put_into_tables(QfsWriteBuffer *self, const QfsChanges *changes,
     if (!qfs_chunk_store_put_placed(self->tables, &g_array_index(changes->chunks, QfsPlaced, i),
                                     error))
       return FALSE;
-  /* What is known to be newer than the row, which may be damaged. */
+  /* Buffered records are known to be newer than the stored rows. They are applied by force,
+   * because a stored row may be corrupt. */
   for (guint i = 0; i < changes->records->len; i++)
     if (!qfs_buffer_ops(self)->record_apply(self->tables, changes->records->pdata[i], TRUE, &result,
                                             error))
@@ -85,7 +89,8 @@ static guint64 new_salt(void) {
   return salt;
 }
 
-/* From here on the transaction is SQLite's. */
+/* Begins a SQLite transaction, unless one is open, and writes the buffered changes, the staged
+ * changes and a new salt into it. */
 static gboolean settle(QfsWriteBuffer *self, GError **error) {
   if (self->is_settled)
     return TRUE;
@@ -97,12 +102,12 @@ static gboolean settle(QfsWriteBuffer *self, GError **error) {
     const QfsPlaced *placed = &g_array_index(self->replaced, QfsPlaced, i);
     qfs_blocks_remove(qfs_buffer_blocks(self), &placed->chunk, placed->place);
   }
+  /* With a new salt, later redo log entries are valid only if this transaction survives. */
   self->next_salt = BROKEN(storage_redo_not_void) && self->salt != 0 && !self->in_doubt ? self->salt
                     : BROKEN(storage_redo_for_older_tables) && self->salt != 0 && !self->in_doubt &&
                             qfs_redo_size(self->redo) == 0
                         ? self->salt
-                        : new_salt(); /* F2: what comes to the log after this transaction counts
-                                         only where it is there */
+                        : new_salt();
   if ((BROKEN(storage_front_overtaken) || put_into_tables(self, buffer, error)) &&
       put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
@@ -150,7 +155,7 @@ static gboolean commit_settled(QfsWriteBuffer *self, gboolean durable, GError **
   look_for_space(self);
   if (!self->is_spacious)
     qfs_redo_delete(self->redo);
-  /* deletes in a row leave no time for it, and their logs would fill the disk */
+  /* A series of deletions leaves no idle time for a checkpoint, and its WAL would fill the disk. */
   if (self->is_tight)
     qfs_connection_checkpoint(qfs_connection(self->tables), FALSE, NULL);
   return TRUE;
@@ -165,7 +170,8 @@ static void drop(QfsWriteBuffer *self) {
   if (self->is_settled)
     qfs_buffer_ops(self)->rollback(self->tables);
   self->is_settled = self->is_broken = FALSE;
-  /* In doubt, rows may name them until another transaction has taken the place of that one. */
+  /* A failed commit may still have stored rows that refer to the staged chunks. Their blocks
+   * must stay allocated until another transaction has superseded that commit. */
   if (self->in_doubt)
     g_array_append_vals(self->replaced, self->staged->chunks->data, self->staged->chunks->len);
   for (guint i = 0; !self->in_doubt && i < self->staged->chunks->len; i++)
@@ -174,7 +180,7 @@ static void drop(QfsWriteBuffer *self) {
   end_stage(self);
 }
 
-/* A transaction of its own. */
+/* Moves the write buffer into the tables in a separate SQLite transaction. */
 static gboolean flush(QfsWriteBuffer *self, GError **error) {
   if (qfs_memtable_size(self->buffer) == 0)
     return TRUE;
@@ -184,7 +190,6 @@ static gboolean flush(QfsWriteBuffer *self, GError **error) {
   return FALSE;
 }
 
-/* Before the tables are read beyond one record. */
 gboolean qfs_buffer_look(QfsWriteBuffer *self, GError **error) {
   if (!qfs_buffer_is_writer(self) || self->is_settled)
     return TRUE;
@@ -224,13 +229,14 @@ static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
          self->data_bytes <= DATA_MAX_BYTES;
 }
 
-/* May the transaction wait in the write buffer, as far as stable storage goes? */
+/* Returns TRUE if the durability requirement allows this transaction to commit to the write
+ * buffer. A durable commit may do so only if the tables are already synced. */
 static gboolean may_wait(const QfsWriteBuffer *self, gboolean durable) {
   return !self->is_settled &&
          (!durable || self->are_tables_synced || BROKEN(storage_redo_before_its_tables));
 }
 
-/* F3, where the tables are synced. */
+/* Makes the write buffer durable by syncing the redo log. The tables must already be synced. */
 static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
   self->is_promised |= qfs_redo_size(self->redo) > 0;
   return !qfs_sqlite_replica_syncs() || qfs_redo_sync(self->redo, qfs_buffer_blocks(self)) ||
@@ -270,14 +276,14 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
   return TRUE;
 }
 
-/* ---- what writes ---- */
+/* ---- writing operations ---- */
 
 static gboolean wrote(QfsWriteBuffer *self, gboolean ok) {
   self->is_broken |= !ok;
   return ok;
 }
 
-/* `record` takes the place of `old`. */
+/* Adjusts the counters in `change` for the replacement of the row `old` by `record`. */
 static void count(QfsBufferChange *change, QfsCounted old, const QfsRecord *record) {
   change->tombstones += (record->kind == QFS_KIND_TOMBSTONE) - (old.kind == QFS_KIND_TOMBSTONE);
   if (qfs_key_is_past(record->key))
@@ -317,16 +323,17 @@ static gboolean record_apply(QfsReplica *replica, const QfsRecord *record, gbool
                                                 self->tables, record, force, out_result, error));
 }
 
-/* Goes through to the tables, which have everything then. */
+/* Forwards a writing operation to the tables, after moving all buffered and staged changes into
+ * a SQLite transaction. */
 #define WRITE(name, ...)                                                                           \
   QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
   g_assert(self->in_transaction);                                                                  \
   return wrote(self, settle(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__))
-/* The same of what reads. */
+/* Forwards a reading operation to the tables. A writer first flushes its buffered changes. */
 #define LOOK(name, ...)                                                                            \
   QfsWriteBuffer *self = qfs_buffer_of(replica);                                                   \
   return qfs_buffer_look(self, error) && qfs_buffer_ops(self)->name(self->tables, __VA_ARGS__)
-/* What is only in the tables. */
+/* Forwards an operation on data that is never buffered directly to the tables. */
 #define PASS(name, ...)                                                                            \
   return qfs_buffer_ops(qfs_buffer_of(replica))->name(qfs_buffer_of(replica)->tables, __VA_ARGS__)
 
@@ -336,15 +343,16 @@ static gboolean meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError 
 static gboolean record_remove(QfsReplica *replica, const char *key, GError **error) {
   WRITE(record_remove, key, error);
 }
-/* Where the disk has little space there may be some in the file of blocks, which nobody else can
- * use (chunk_file.h B5). */
+/* Returns TRUE if new chunk data should go to the chunk file instead of the database. Even on a
+ * nearly full disk, the chunk file may have free blocks that nothing else can use. */
 static gboolean has_place(const QfsWriteBuffer *self) {
   return is_buffer_open(self) ||
          (!self->is_spacious && !self->in_doubt &&
           (!self->has_pages || qfs_blocks_spare(qfs_buffer_blocks(self)) > 0));
 }
 
-/* Its bytes go to a block, where they stay. FALSE: not here. */
+/* Writes the chunk's data to its final location in the chunk file and stages the chunk. Returns
+ * FALSE if the chunk must be stored in the tables instead. */
 static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
   if (self->is_settled || self->is_broken || !has_place(self) ||
       self->staged->chunks->len >= STAGED_MAX_RECORDS || chunk->data == NULL ||
@@ -387,7 +395,8 @@ static gboolean chunk_repair(QfsReplica *replica, const QfsChunk *id, guint64 pr
                              const QfsChunk *chunk, gboolean *out_done, GError **error) {
   WRITE(chunk_repair, id, print, chunk, out_done, error);
 }
-/* `records` NULL: it is removed. */
+/* Stages an intent, or its removal if `records` is NULL. Returns FALSE if the change must go to
+ * the tables instead. */
 static gboolean stage_intent(QfsWriteBuffer *self, guint64 id, GPtrArray *records) {
   if (self->is_settled || self->is_broken)
     return FALSE;
@@ -412,7 +421,7 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
   WRITE(wipe, error);
 }
 
-/* ---- what reads ---- */
+/* ---- reading operations ---- */
 
 static gboolean record_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                             guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
@@ -471,9 +480,10 @@ static gboolean discard_quarantine(QfsReplica *replica) {
   return qfs_buffer_ops(qfs_buffer_of(replica))->discard_quarantine(qfs_buffer_of(replica)->tables);
 }
 
-/* ---- keeping it small ---- */
+/* ---- checkpoints and statistics ---- */
 
-/* On a full disk it is the checkpoint that makes space for what is in the write buffer. */
+/* Flushes the write buffer if that is due, and then checkpoints the WAL. If a full checkpoint
+ * cannot flush because the disk is full, it empties the WAL first to make space and tries again. */
 static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **error) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   g_autoptr(GError) local = NULL;
@@ -492,7 +502,8 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   return FALSE;
 }
 
-/* Where nobody counted while it came. */
+/* Computes how the buffered changes affect the counters. This is needed in a reader and after
+ * recovery, where the changes were not counted as they arrived. */
 static gboolean count_buffer(QfsWriteBuffer *self, QfsBufferChange *out_change, GError **error) {
   g_autoptr(QfsChanges) buffer = qfs_memtable_all(qfs_buffer_memtable(self));
   *out_change = (QfsBufferChange){.chunks = buffer->chunks->len};
@@ -520,7 +531,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
     stats.records = (guint64)MAX((gint64)stats.records + change.records, 0);
     stats.tombstones = (guint64)MAX((gint64)stats.tombstones + change.tombstones, 0);
     stats.value_bytes = (guint64)MAX((gint64)stats.value_bytes + change.value_bytes, 0);
-    /* one that is put again counts twice until it has moved */
+    /* A chunk that is stored again is counted twice until the write buffer is flushed. */
     stats.chunks += (guint64)change.chunks;
   }
   stats.owed += qfs_buffer_is_writer(self) ? qfs_redo_size(self->redo) : 0;
@@ -528,14 +539,14 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   return TRUE;
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static void close_buffer(QfsReplica *replica) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (qfs_buffer_is_writer(self)) {
     drop(self);
-    /* Where it can't be moved it stays in the log, for the next opening. Of a replica that was
-     * moved, the path leads to another's. */
+    /* If the flush fails, the redo log is kept for the next opening. The log is also not deleted
+     * if the replica was moved, because its path may now lead to another replica's log. */
     if (flush(self, NULL) && self->salt != 0 && !qfs_file_watch_is_moved(watch(replica), NULL))
       qfs_redo_delete(self->redo);
     qfs_memtable_set_writer(self->buffer, FALSE);
@@ -592,13 +603,14 @@ static const QfsReplicaOps buffer_ops = {
     .discard_quarantine = discard_quarantine,
 };
 
-/* Of the file, not of its path: directories may be exchanged while they are open. */
+/* Returns a string that identifies the database file by device and inode. The path would not do,
+ * because directories may be swapped while they are open. */
 static char *identify(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
   GStatBuf st;
   return g_stat(path, &st) == 0 ? g_strdup_printf("%" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT,
                                                   (guint64)st.st_dev, (guint64)st.st_ino)
-                                : g_strdup(dir); /* in memory */
+                                : g_strdup(dir); /* An in-memory VFS has no inodes. */
 }
 
 static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
@@ -611,8 +623,9 @@ static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
   return self;
 }
 
-/* What an earlier writer left in the log when it died. On a full disk it stays in the write buffer:
- * there it can be read, and deletes must go on. */
+/* Recovers the changes that a crashed writer left in the redo log, and flushes them into the
+ * tables. On a full disk they stay in the write buffer, where they are readable, so that the
+ * replica still opens and can serve deletions. */
 static gboolean take_over(QfsWriteBuffer *self, GError **error) {
   g_autoptr(QfsChanges) left = qfs_changes_new();
   g_autoptr(GError) local = NULL;
@@ -629,7 +642,7 @@ static gboolean take_over(QfsWriteBuffer *self, GError **error) {
                                       "the bytes of its chunks can't be written again");
   qfs_blocks_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
-  /* it may have been */
+  /* The previous writer may have reported these changes as durable. */
   self->is_promised = qfs_changes_count(left) > 0 && !BROKEN(storage_taken_over_unsynced);
   look_for_space(self);
   if (flush(self, &local))
@@ -655,7 +668,7 @@ QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean crea
   qfs_memtable_set_writer(self->buffer, TRUE);
   if (take_over(self, error))
     return &self->base;
-  qfs_memtable_clear(self->buffer); /* it stays in the log as it was */
+  qfs_memtable_clear(self->buffer); /* The changes stay in the redo log for the next opening. */
   self->salt = 0;
   close_buffer(&self->base);
   return NULL;

@@ -1,31 +1,34 @@
-/* write_buffer.h - what a replica keeps in front of SQLite: small transactions wait in memory and
- * in a log of their own.
+/* write_buffer.h - the layer in front of SQLite that holds small transactions in memory and in a
+ * redo log.
  *
- * A transaction of SQLite costs some 25 to 80 us, most of a put. So a transaction that only applies
- * small records, or brings or removes intents, is appended to the redo log (redo.h) and kept in the
- * memtable (memtable.h), in which reads look first. Everything else, and whatever reads more than
- * one record, first moves them into the tables, in one transaction of SQLite: only the newest of
- * each key.
+ * A SQLite transaction takes about 25 to 80 us, which would be most of the cost of a put. A
+ * transaction that only applies small records, or adds or removes intents, is therefore appended
+ * to the redo log (redo.h) and kept in the memtable (memtable.h), which reads check first. Any
+ * other write, and any read of more than one record by the writer, first flushes the buffer into
+ * the tables. A flush is one SQLite transaction that stores only the newest record of each key.
+ *
+ * Chunks are buffered too. Their data goes directly to the chunk file (chunk_file.h), and the
+ * log records only its location. A sync may also copy the data into the log.
  *
  * Invariants
- *  F1. A commit that is not durable survives the death of the process once it returned, as a commit
- *      of SQLite does.
- *  F2. What is in the write buffer was committed after everything in the tables: they never show a
- *      later transaction without an earlier one, also after a loss of power.
- *  F3. After commit(durable) all that is in the write buffer is on stable storage, with the state
- *      of the tables that it counts for. Where that state is there already, a sync of the redo log
- *      is enough; else all moves, and the tables are synced. What was promised so is never
- *      overwritten in the log before the tables have it there.
- *  F4. Where the redo log can't be written, or the disk has little space, SQLite is.
+ *  F1. Once a non-durable commit has returned, it survives a crash of the process, as a SQLite
+ *      commit does.
+ *  F2. Everything in the write buffer was committed after everything in the tables. The tables
+ *      never contain a transaction without all earlier ones, even after a power failure.
+ *  F3. After a durable commit, the write buffer is on stable storage, and so is the state of the
+ *      tables that it builds on. If the tables are already synced, syncing the redo log is
+ *      enough. Otherwise the buffer is flushed and the tables are synced. A durable log entry is
+ *      never overwritten before its changes are durable in the tables.
+ *  F4. If the redo log cannot be written, or disk space is low, transactions go directly to
+ *      SQLite.
  *
- * Chunks wait there, too: their bytes are in blocks from the start (chunk_file.h), and the log has
- * only where. A sync may log copies of them (redo.h R6).
+ * A reader sees buffered changes in record_get, record_list, numbered, chunk_get, chunk_list,
+ * intent_get and intent_list. Its scans (record_scan, tombstone_scan, record_walk,
+ * object_records, chunk_scan, chunk_walk) see only the tables, as the sqlite3 shell does.
  *
- * A reader sees what is in the write buffer by record_get, record_list, numbered, chunk_get,
- * chunk_list, intent_get and intent_list; its scans (record_scan, tombstone_scan, record_walk,
- * object_records, chunk_scan, chunk_walk) see the tables, as somebody with the sqlite3 shell does.
- * Here is where qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader are. Threading:
- * replica.h.
+ * This layer implements qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader.
+ *
+ * Threading and errors: as in replica.h.
  */
 #pragma once
 
@@ -33,7 +36,9 @@
 
 G_BEGIN_DECLS
 
-/* The tables alone (tables.c): as qfs_sqlite_replica_open and _reader. A QfsConnection. */
+/* These functions open the SQLite tables without a write buffer, as a writer or as a reader.
+ * They take the same arguments as qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader.
+ * The result is a QfsConnection (see tables.c). */
 QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboolean sync_always,
                             GError **error);
 QfsReplica *qfs_tables_open_reader(const char *dir, GError **error);

@@ -1,5 +1,8 @@
-/* write_buffer_private.h - what write_buffer.c and write_buffer_read.c share; see
- * write_buffer.h. */
+/* write_buffer_private.h - the state and functions that write_buffer.c and write_buffer_read.c
+ * share.
+ *
+ * write_buffer.h states the invariants. Threading and errors are as in replica.h.
+ */
 #pragma once
 
 #include "storage/log/memtable.h"
@@ -9,43 +12,49 @@
 
 G_BEGIN_DECLS
 
-/* By how much the counts change when something goes into the tables. */
+/* The amounts by which the replica's counters will change when buffered changes are flushed into
+ * the tables. */
 typedef struct {
   gint64 records, tombstones, chunks, value_bytes;
 } QfsBufferChange;
 
 typedef struct {
-  QfsReplica base; /* first */
+  QfsReplica base; /* Must be the first member. */
   QfsReplica *tables;
-  QfsMemtable *buffer; /* shared; what a writer put in the write buffer */
+  QfsMemtable *buffer; /* The committed changes, shared between the writer and its readers. */
   char *dir;
 
-  /* writer */
-  QfsRedo *redo;              /* NULL: a reader */
-  guint64 salt;               /* in the tables; 0: none yet */
-  gsize due;                  /* bytes */
-  gsize data_due, data_bytes; /* of chunks in the write buffer */
-  gboolean is_spacious;       /* the disk was, at the latest look */
-  gboolean is_tight;          /* ... and was this */
+  /* The following fields, up to staged_change, are used only by a writer. */
+  QfsRedo *redo; /* The redo log, or NULL in a reader. */
+  guint64 salt;  /* The redo log's salt as stored in the tables, or 0 if there is none yet. */
+  gsize due;     /* Size of the redo log, in bytes, at which a flush is due. */
+  /* Bytes of buffered chunk data at which a flush is due, and the current amount. */
+  gsize data_due, data_bytes;
+  gboolean is_spacious; /* The disk had at least SPACIOUS_BYTES free at the last check. */
+  gboolean is_tight;    /* The disk had less than TIGHT_BYTES free at the last check. */
+  /* The disk had at least PLENTY_BYTES free at the last check. */
   gboolean is_plenty;
-  gint64 looked_ms;   /* when that was */
-  gboolean has_pages; /* not is_spacious: the tables had PAGES_USED */
+  gint64 looked_ms;   /* Monotonic time of the last check of free disk space. */
+  gboolean has_pages; /* Disk space is low, but the database has at least PAGES_USED free pages. */
   gboolean sync_always;
   gboolean in_transaction;
-  gboolean is_settled; /* SQLite's transaction is open, too */
-  gboolean is_broken;  /* a call failed: only rollback may follow */
-  guint64 next_salt;   /* is_settled: in the tables from the commit on */
-  /* SQLite's latest commit failed: at the next opening it may have happened, with another salt */
+  gboolean is_settled; /* The open transaction has become a SQLite transaction. */
+  gboolean is_broken;  /* A call in this transaction failed, so it can only be rolled back. */
+  guint64 next_salt;   /* The salt that takes effect when the open SQLite transaction commits. */
+  /* The latest SQLite commit failed. It may still turn out to be committed, with its new salt,
+   * when the database is next opened. */
   gboolean in_doubt;
-  /* all that SQLite committed is on stable storage, the salt too (F3) */
+  /* All SQLite commits, including the current salt, are on stable storage. */
   gboolean are_tables_synced;
-  gboolean is_promised; /* some of the redo log was committed as durable: it moves durably (F3) */
-  QfsChanges *staged;   /* of the transaction */
-  /* QfsPlaced: entries of the redo log have them, or a commit that failed, and nobody else */
+  /* The redo log contains a durable commit, so the next flush must be durable too. */
+  gboolean is_promised;
+  QfsChanges *staged; /* The uncommitted changes of the open transaction. */
+  /* Chunks (QfsPlaced) that only superseded redo log entries or a failed commit refer to. The
+   * next flush frees their blocks. */
   GArray *replaced;
   QfsBufferChange buffer_change, staged_change;
 
-  /* reader, while there is no writer: what the redo log has */
+  /* In a reader, the content of the redo log, loaded from disk while the replica has no writer. */
   QfsMemtable *left;
 } QfsWriteBuffer;
 
@@ -62,16 +71,18 @@ static inline QfsBlocks *qfs_buffer_blocks(const QfsWriteBuffer *self) {
   return qfs_connection(self->tables)->blocks;
 }
 
-/* write_buffer.c. Before the tables are read beyond one record: a writer moves there what is in the
- * write buffer. */
+/* Prepares for a read that covers more than one record. A writer flushes its buffered changes
+ * into the tables, and a reader does nothing. */
 gboolean qfs_buffer_look(QfsWriteBuffer *self, GError **error);
 
-/* write_buffer_read.c. What is in the write buffer; while nobody writes, what the last writer left
- * in the log when it died. */
+/* Returns the memtable with the buffered changes (borrowed). If the replica has no writer, the
+ * changes are loaded from the redo log that a crashed writer left behind. */
 QfsMemtable *qfs_buffer_memtable(QfsWriteBuffer *self);
-/* The record of this transaction, or in the write buffer; NULL: neither. */
+/* Returns a new reference to the record of `key` from the open transaction or the write buffer,
+ * or NULL if neither has one. */
 QfsRecord *qfs_buffer_find(QfsWriteBuffer *self, const char *key);
-/* As in QfsReplicaOps. */
+/* These functions implement the QfsReplicaOps members of the same names, combining the write
+ * buffer with the tables. */
 gboolean qfs_buffer_record_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                                GError **error);
 gboolean qfs_buffer_record_list(QfsReplica *replica, const char *dir, const char *after,

@@ -1,10 +1,9 @@
-/* write_buffer_read.c - reading what is in the write buffer together with what the tables have; see
- * write_buffer.h.
+/* write_buffer_read.c - reads that combine the write buffer with the SQLite tables.
  *
- * What is in the write buffer is looked at first: what moves into the tables meanwhile is in one of
- * both.
+ * Each read checks the write buffer first and the tables second. An entry that is flushed
+ * concurrently is therefore found in at least one of them.
  *
- * One thread at a time per object.
+ * Only one thread at a time may use an object.
  */
 #include "storage/broken.h"
 #include "storage/log/write_buffer_private.h"

@@ -1,20 +1,22 @@
-/* checksum.c - canonical encoding and the XXH3 sums over it. Pure functions, any thread.
+/* checksum.c - the canonical encoding of records, and the XXH3 checksums of records and chunks.
+ * The functions are pure and may be called from any thread.
  *
- * Canonical encoding of a record, all numbers big-endian:
+ * A record is encoded as follows, with all numbers big-endian:
  *
- *   head  kind u8, number u64, number of names u32, mode u32, uid u32, gid u32, rdev u64, size u64,
+ *   head  kind u8, number u64, nlink u32, mode u32, uid u32, gid u32, rdev u64, size u64,
  *         atime, mtime, ctime, btime (64-bit two's complement each), digest u64,
- *         length of xattrs u32, xattrs, object placement u64, object unique u64, tail_offset u64,
- *         number of spans u32, spans
+ *         length of xattrs u32, xattrs, object placement u64, object unique u64,
+ *         tail_offset u64, number of spans u32, spans
  *   tail  the bytes of the tail, up to the end
  *
- * The lengths in it make the encoding injective: two records have the same encoding only when
- * every field in it is the same. So comparing encodings by memcmp is a total order of versions.
+ * The length fields make the encoding injective, so two records have the same encoding only if
+ * all encoded fields are equal. Comparing encodings with memcmp therefore orders versions
+ * totally.
  *
- * Sums. The sum of a record covers key (with its NUL), timestamp, seq, birth, head and tail. The
- * sum of a head covers the record's sum and all of that but the tail: whoever reads a row without
- * its tail verifies everything that was read, and a later reader of the tail verifies the rest. A
- * chunk has the same pair.
+ * A record has two checksums. The full checksum covers the key (with its NUL), timestamp, seq,
+ * birth, head and tail. The head checksum covers the full checksum and the same fields except
+ * the tail. A reader that skips the tail can thus verify everything that it did read. A chunk
+ * has the same pair of checksums.
  */
 #include "storage/record/checksum.h"
 #include "storage/replica.h"
@@ -22,11 +24,11 @@
 #include <string.h>
 #include <xxhash.h>
 
-/* kind, number, names, mode, uid, gid, rdev, size, times, digest, length of xattrs; then object,
- * tail_offset, number of spans. */
+/* Size of the fixed-width fields of a record's head: kind, number, nlink, mode, uid, gid, rdev,
+ * size, times, digest, length of xattrs, object, tail_offset and number of spans. */
 #define HEAD_FIXED_BYTES (1 + 8 + 4 * 4 + 2 * 8 + 4 * 8 + 8 + 4 + 2 * 8 + 8 + 4)
-/* Up to this much is gathered on the stack and hashed in one call: a state to be fed costs more
- * than the copy. */
+/* Input up to this size is copied to the stack and hashed in one call, which is cheaper than
+ * setting up a streaming hash state. */
 #define STACK_BYTES 4096
 
 gsize qfs_record_head_size(const QfsRecord *record) {
@@ -78,8 +80,9 @@ GBytes *qfs_record_canonical(const QfsRecord *record) {
   return g_bytes_new_take(bytes, total);
 }
 
-/* Sum of `head` followed by `rest`, without a copy when there is much. `head` has space for
- * STACK_BYTES when head_len + rest_len fits into it. */
+/* Returns the XXH3 of `head` followed by `rest`. If both fit into STACK_BYTES, `rest` is copied
+ * to the end of `head`, whose buffer must then have that size. Larger input is hashed without a
+ * copy. */
 static guint64 sum_of_two(guint8 *head, gsize head_len, gconstpointer rest, gsize rest_len) {
   if (rest_len == 0)
     return XXH3_64bits(head, head_len);
@@ -97,7 +100,7 @@ static guint64 sum_of_two(guint8 *head, gsize head_len, gconstpointer rest, gsiz
   return sum;
 }
 
-/* Sum of `prefix`, key, timestamp, seq, birth, head and `rest`. */
+/* Returns the XXH3 of `prefix`, the record's key, timestamp, seq, birth and head, and `rest`. */
 static guint64 record_sum(const QfsRecord *record, const guint8 *prefix, gsize prefix_len,
                           gconstpointer rest, gsize rest_len) {
   gsize key_bytes = strlen(record->key) + 1;
@@ -171,5 +174,5 @@ guint64 qfs_key_hash(const char *key) {
   if (living != NULL)
     key = living;
   guint64 hash = XXH3_64bits(key, strlen(key));
-  return hash != 0 ? hash : 1; /* 0 would read as "no object" in a QfsObjectId */
+  return hash != 0 ? hash : 1; /* A hash of 0 would mean "no object" in a QfsObjectId. */
 }

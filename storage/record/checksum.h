@@ -1,7 +1,9 @@
-/* checksum.h - bytes of a record as they are hashed and compared. Private to storage/.
+/* checksum.h - the byte encoding of a record that is hashed and compared. Private to storage/.
  *
- * The canonical encoding of record.h is head followed by tail, so the head alone can be checked
- * where the tail was not read (listings). Pure functions, any thread.
+ * The canonical encoding of a record consists of a head (the metadata) followed by the tail (the
+ * inline data). A listing can therefore verify the head without reading the tail.
+ *
+ * The functions are pure, cannot fail, and may be called from any thread.
  */
 #pragma once
 
@@ -9,18 +11,20 @@
 
 G_BEGIN_DECLS
 
-/* Bytes of the canonical encoding before the tail. */
+/* Returns the size in bytes of the record's head, which is its canonical encoding without the
+ * tail. */
 gsize qfs_record_head_size(const QfsRecord *record);
-/* Writes them to `out` and returns the byte after them. */
+/* Writes the record's head to `out`, which needs qfs_record_head_size bytes. Returns a pointer
+ * just past the head. */
 guint8 *qfs_record_encode_head(const QfsRecord *record, guint8 *out);
 
-/* XXH3 over checksum, key, timestamp, seq and the head: all of a row but the tail, for which
- * `checksum` (qfs_record_checksum) stands. */
+/* Returns the XXH3 of `checksum` and the record's key, timestamp, seq, birth and head. The tail
+ * is covered only indirectly, through `checksum` (from qfs_record_checksum). */
 guint64 qfs_record_head_checksum(const QfsRecord *record, guint64 checksum);
-/* The same for a chunk row: all of it but the data. */
+/* Returns the XXH3 of `checksum` and all fields of a chunk row except its data. */
 guint64 qfs_chunk_head_checksum(const QfsChunk *chunk, guint64 checksum);
 
-/* Big-endian, returning the byte after. */
+/* These two functions write a big-endian integer and return a pointer just past it. */
 static inline guint8 *qfs_put_u32(guint8 *out, guint32 value) {
   out[0] = (guint8)(value >> 24);
   out[1] = (guint8)(value >> 16);

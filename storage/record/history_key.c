@@ -1,4 +1,4 @@
-/* history_key.c - see history_key.h. */
+/* history_key.c - builds and parses the keys of historical versions. */
 #include "storage/record/history_key.h"
 
 #include "storage/record/record.h"

@@ -1,15 +1,16 @@
-/* history_key.h - the keys of past versions.
+/* history_key.h - the keys under which historical versions are stored.
  *
- * A version that was replaced while some moment (cluster/retention.h) needs it stays as a record
- * under a key of the store's own:
+ * When a version is replaced while a snapshot (cluster/retention.h) still needs it, the version
+ * is kept as a record under an internal key:
  *
  *   /past/DIRECTORY/NAME 01 01 UNTIL
  *
- * UNTIL is the newest moment that has the version, in 16 hexadecimal digits. The byte 01 in NAME is
- * written as 01 02. So a directory's past versions are in the order of their names, and those of
- * one name in the order of time. A past key has the placement hash of its living key.
+ * UNTIL identifies the newest snapshot that contains the version, in 16 hexadecimal digits. A
+ * byte 01 in NAME is escaped as 01 02. The historical versions of a directory therefore sort by
+ * name, and the versions of one name sort by time. A history key has the same placement hash as
+ * the key that it was derived from.
  *
- * Threading: pure functions.
+ * The functions are pure and may be called from any thread.
  */
 #pragma once
 
@@ -18,20 +19,23 @@
 G_BEGIN_DECLS
 
 #define QFS_PAST_PREFIX "/past/"
-/* A key behind all past ones, and before all others, in qfs_key_order. */
+/* A key that sorts directly after all history keys in qfs_key_order. It is the upper bound for a
+ * walk over the history. */
 #define QFS_AFTER_ALL_PAST "/past0/x"
-/* The records of the moments themselves. */
+/* The internal directory that holds one record for each snapshot. */
 #define QFS_MOMENTS_DIR "/past/moments"
 
-/* Is it the key of a past version, or of a moment? */
+/* Returns TRUE if `key` belongs to a historical version or to the record of a snapshot. */
 static inline gboolean qfs_key_is_past(const char *key) {
   return key[0] == '/' && g_str_has_prefix(key, QFS_PAST_PREFIX);
 }
 
-/* The key of the version that `key` had up to the moment `until`; newly allocated. */
+/* Returns the history key for the version that `key` had up to snapshot `until`. The caller
+ * frees the result. */
 char *qfs_past_key(const char *key, guint64 until);
-/* The reverse: the living key, newly allocated. NULL: `past_key` is not that of a past version.
- * `out_until` may be NULL. */
+/* Returns the original key that a history key was derived from, and stores the snapshot in
+ * *out_until (may be NULL). Returns NULL if `past_key` is not the key of a historical version.
+ * The caller frees the result. */
 char *qfs_past_key_living(const char *past_key, guint64 *out_until);
 
 G_END_DECLS

@@ -1,11 +1,12 @@
-/* record.c - records in memory, the order of versions, and the anatomy of keys.
+/* record.c - in-memory records, the order of versions, and the structure of keys.
  *
- * Pure functions over immutable objects with an atomic reference count: any thread.
- * The bytes that order and sums are computed from are defined in checksum.c.
+ * Records are immutable and have an atomic reference count, so any thread may call these
+ * functions. checksum.c defines the encoding that ordering and checksums use.
  *
- * A key is split at its last '/', and (directory, name) joined by '/' is the key again. The store's
- * own keys begin with '/'; so that "/x" and "x" stay different, slashes that lead up to the name
- * belong to the directory: "/x" is "x" in "/". Splitting loses nothing for any sequence of bytes.
+ * A key is split into directory and name at its last '/', and joining the two with '/' restores
+ * the key. Internal keys begin with '/'. To keep "/x" distinct from "x", a prefix that consists
+ * only of slashes counts as the directory, so "/x" is the name "x" in the directory "/".
+ * Splitting is thus reversible for any sequence of bytes.
  */
 #include "storage/record/record.h"
 #include "storage/broken.h"
@@ -13,12 +14,13 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Length of the run of '/' that `key` begins with. */
+/* Returns the number of slashes at the start of `key`. */
 static gsize leading_slashes(const char *key) {
   return strspn(key, "/");
 }
 
-/* "" or slashes only: a name follows without another one. */
+/* Returns TRUE if `dir` is empty or consists only of slashes. A name is appended to such a
+ * directory without a separator. */
 static gboolean is_slashes(const char *dir) {
   return dir[leading_slashes(dir)] == '\0';
 }
@@ -30,7 +32,7 @@ GBytes *qfs_bytes_none(void) {
   return g_bytes_ref(none);
 }
 
-/* Space for a key of so many bytes with its NUL follows the record. */
+/* Allocates an empty record followed by key_size bytes for its key, including the NUL. */
 static QfsRecord *new_empty(gsize key_size) {
   QfsRecord *record = g_malloc(sizeof *record + key_size);
   memset(record, 0, sizeof *record);
@@ -63,7 +65,8 @@ QfsRecord *qfs_record_new_in(const char *dir, const char *name) {
   return record;
 }
 
-/* R4. A tail that was not read is empty. */
+/* Checks that the chunks and the tail of a value fit within its size. A tail that was not read
+ * is empty and passes the check. */
 static gboolean is_value_sound(const QfsRecord *record) {
   return record->attr.size <= QFS_VALUE_MAX && record->tail_offset <= record->attr.size &&
          g_bytes_get_size(record->tail) <= record->attr.size - record->tail_offset;
@@ -90,7 +93,7 @@ QfsRecord *qfs_record_new_link(const char *key, const QfsRecord *file, guint64 t
   link->number = file->number;
   link->attr.mode = file->attr.mode;
   link->attr.btime_ns = file->attr.btime_ns;
-  link->attr.size = len; /* as of a symlink */
+  link->attr.size = len; /* As for a symlink, the size is the length of the target. */
   g_bytes_unref(link->tail);
   link->tail = g_bytes_new(file->key, len);
   link->digest = qfs_digest(file->key, len);
@@ -115,7 +118,8 @@ QfsRecord *qfs_record_copy(const QfsRecord *record) {
 }
 
 QfsRecord *qfs_record_ref(const QfsRecord *record) {
-  QfsRecord *shared = (QfsRecord *)record; /* the count is the only field that ever changes (R1) */
+  /* The reference count is the only field of a shared record that ever changes. */
+  QfsRecord *shared = (QfsRecord *)record;
   g_atomic_ref_count_inc(&shared->refs);
   return shared;
 }
@@ -139,9 +143,11 @@ gboolean qfs_record_owns(const QfsRecord *record, guint64 number) {
   return qfs_spans_have(record->spans, number);
 }
 
-/* What replicas mostly have of one version: then nothing is to be encoded. */
+/* Returns TRUE if all encoded fields of the two records are equal. This is the common case
+ * between replicas, and it avoids building the canonical encodings. */
 static gboolean is_same_state(const QfsRecord *a, const QfsRecord *b) {
-  G_STATIC_ASSERT(sizeof(QfsAttr) == 4 * sizeof(guint32) + 6 * sizeof(guint64)); /* without gaps */
+  /* The memcmp below requires that QfsAttr has no padding. */
+  G_STATIC_ASSERT(sizeof(QfsAttr) == 4 * sizeof(guint32) + 6 * sizeof(guint64));
   return a->kind == b->kind && a->number == b->number && a->digest == b->digest &&
          a->tail_offset == b->tail_offset && qfs_object_equal(a->object, b->object) &&
          memcmp(&a->attr, &b->attr, sizeof a->attr) == 0 && g_bytes_equal(a->tail, b->tail) &&
@@ -172,7 +178,8 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
     return 0;
   g_autoptr(GBytes) a_bytes = qfs_record_canonical(a);
   g_autoptr(GBytes) b_bytes = qfs_record_canonical(b);
-  int order = g_bytes_compare(a_bytes, b_bytes); /* memcmp, then the shorter first */
+  /* This compares like memcmp, and a prefix sorts before the longer encoding. */
+  int order = g_bytes_compare(a_bytes, b_bytes);
   return order < 0 ? -1 : order > 0 ? 1 : 0;
 }
 
@@ -186,7 +193,7 @@ void qfs_key_split(const char *key, gsize *out_dir_len, const char **out_name) {
   }
   gsize dir_len = (gsize)(slash - key);
   if (*key == '/' && leading_slashes(key) == dir_len + 1)
-    dir_len++; /* nothing but slashes before the name: "/x" */
+    dir_len++; /* Only slashes precede the name, as in "/x", so they form the directory. */
   *out_dir_len = dir_len;
   *out_name = slash + 1;
 }
@@ -232,7 +239,8 @@ guint64 qfs_key_dir(const char *key) {
 
 char *qfs_key_spell(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
                     gconstpointer data) {
-  g_autoptr(GPtrArray) names = g_ptr_array_new(); /* the last one first */
+  /* The path components, from the last to the first. */
+  g_autoptr(GPtrArray) names = g_ptr_array_new();
   GString *path = g_string_new(NULL);
   guint64 number = 0;
   for (; key != NULL && (number = qfs_key_dir(key)) > QFS_ROOT_NUMBER;

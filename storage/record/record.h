@@ -1,26 +1,31 @@
-/* record.h - the unit that is stored, replicated and compared: one version of one key.
+/* record.h - one version of one key, which is the unit that is stored, replicated and compared.
  *
- * Owns: the in-memory form of a record, its canonical encoding, the total order of versions, its
- * checksum, and how a key splits into directory and name. Leaves to others: where records live
- * (replica.h), which nodes hold them (cluster/replicas/protocol/placement.h), what a file operation
- * means (cluster/files/).
+ * This header defines the in-memory form of a record, its canonical encoding and checksum, the
+ * total order of versions, and how a key splits into directory and name. Storage is described in
+ * replica.h, placement in cluster/replicas/protocol/placement.h, and the meaning of file
+ * operations in cluster/files/.
  *
  * Invariants
- *  R1. A QfsRecord never changes once it was published (qfs_record_ref'd by anyone else): every
- *      change is a new record. So it may be shared between threads without a lock.
- *  R2. Versions of one key are totally ordered (qfs_record_compare): by timestamp as unsigned; at
- *      equal timestamps a tombstone beats anything, then the kind decides, then the content
- *      (`digest`), then memcmp of the canonical encoding. So the same values put at one timestamp
- *      end in the same value in any order, whatever times and modes they got.
- *  R3. A record holds whole state, never a difference: applying it needs no earlier version.
- *  R4. Bytes [0, tail_offset) of a value live in chunk rows of `object`; bytes
- *      [tail_offset, attr.size) are `tail` (shorter tail: the rest reads as zeros). A value without
- *      chunks has tail_offset 0 and a zero object id.
- *  R5. Of the object's rows those belong to a version that its spans name; per index the newest whole
- *      one counts, with the patches that came after it. Every version that has chunks of the one
- *      before has its spans, too.
+ *  R1. A QfsRecord never changes once other code holds a reference to it. Every change creates a
+ *      new record, so threads can share records without a lock.
+ *  R2. The versions of one key are totally ordered (qfs_record_compare), first by unsigned
+ *      timestamp. At equal timestamps a tombstone wins; otherwise the kind decides, then the
+ *      content digest, then memcmp of the canonical encoding. Values written with one timestamp
+ *      therefore converge to the same content in any order of arrival, regardless of their file
+ *      times and modes.
+ *  R3. A record holds the complete state of its key, never a difference. Applying it does not
+ *      require an earlier version.
+ *  R4. Bytes [0, tail_offset) of a value are stored in the chunk rows of `object`. Bytes
+ *      [tail_offset, attr.size) are stored inline in `tail`; if the tail is shorter, the
+ *      remainder reads as zeros. A value without chunks has a tail_offset of 0 and a zero object
+ *      id.
+ *  R5. A chunk row belongs to a version if the version's spans contain the row's write number.
+ *      For each chunk index, the content is the newest such whole row plus the patches after it.
+ *      A version that reuses chunks of its predecessor also includes the predecessor's spans.
  *
- * Threading: the functions are pure; reference counts are atomic.
+ * Threading: the functions are pure, and reference counts are atomic.
+ * Ownership: a function that returns a QfsRecord or GBytes returns a new reference.
+ * Errors: the functions cannot fail.
  */
 #pragma once
 
@@ -31,64 +36,72 @@ G_BEGIN_DECLS
 
 #define QFS_ROOT_NUMBER 1
 
-/* Limits in bytes. */
+/* Maximum length of a file name, in bytes. */
 #define QFS_NAME_MAX 255
-#define QFS_PATH_MAX 4095 /* of what a command names: the kernel's, without a NUL */
-/* A value written in one go stays inline up to this; beyond it goes to chunks. */
+/* Maximum length of a path in a command, without the NUL. This is the kernel's limit. */
+#define QFS_PATH_MAX 4095
+/* A value that is written in one piece is stored inline up to this many bytes, and in chunks if
+ * it is larger. */
 #define QFS_INLINE_MAX 65536
-/* A tail that grew by appends or patches is moved into chunks beyond this. */
+/* When appends or partial writes grow a value's inline tail beyond this many bytes, the tail is
+ * moved into chunks. */
 #define QFS_TAIL_MAX 16384
-/* Bytes that one chunk row covers; 64 to 128 KiB is where SQLite blobs stop paying. */
+/* Number of bytes that one chunk covers. SQLite blobs stop being efficient at 64 to 128 KiB. */
 #define QFS_CHUNK_SIZE 65536
-/* Largest file: 2^62 bytes (so that offsets never overflow a signed 64-bit sum). */
+/* Maximum file size. With 2^62 bytes, a sum of offsets never overflows a signed 64-bit integer. */
 #define QFS_VALUE_MAX (G_GUINT64_CONSTANT(1) << 62)
-/* A bit of QfsAttr.holes: a chunk of unknown length was replaced. It stays while the object does. */
+/* Flag in QfsAttr.holes which means that the count may be too low, because a chunk of unknown
+ * length was replaced. The flag stays set as long as the value keeps its object. */
 #define QFS_HOLES_UNCOUNTED (G_GUINT64_CONSTANT(1) << 63)
 
-/* Operation sequence number: which operation of which coordinator epoch wrote a version. Catch-up
- * follows it because explicit timestamps give no usable order. epoch: 28 bits, counter: 35 bits;
- * the result fits a signed 64-bit SQLite integer. 0 means "none". */
+/* A sequence number identifies the operation that wrote a version. It consists of the
+ * coordinator's epoch (28 bits) and a counter (35 bits), so it fits a signed 64-bit SQLite
+ * integer. 0 means none. Catch-up follows sequence numbers because timestamps, which users can
+ * set explicitly, do not reflect the order of writes. */
 #define QFS_SEQ_COUNTER_BITS 35
 #define QFS_SEQ(epoch, counter) (((guint64)(epoch) << QFS_SEQ_COUNTER_BITS) | (guint64)(counter))
 #define QFS_SEQ_EPOCH(seq) ((guint64)(seq) >> QFS_SEQ_COUNTER_BITS)
 #define QFS_SEQ_COUNTER(seq)                                                                       \
   ((guint64)(seq) & ((G_GUINT64_CONSTANT(1) << QFS_SEQ_COUNTER_BITS) - 1))
 
-/* Stored numbers: never renumber. */
+/* The type of a record. These numbers are stored on disk and must never change. */
 typedef enum {
   QFS_KIND_TOMBSTONE = 0,
-  QFS_KIND_VALUE = 1, /* a regular file */
+  QFS_KIND_VALUE = 1, /* A regular file. */
   QFS_KIND_DIRECTORY = 2,
-  QFS_KIND_SYMLINK = 3, /* the target is the tail */
-  QFS_KIND_SPECIAL = 4, /* fifo, socket, device: type in mode, device number in rdev */
-  /* one of the names of a file: the tail is the key (below QFS_LINK_DIR) that the file has; its own
-   * mode and birth time are the file's, for listings */
+  QFS_KIND_SYMLINK = 3, /* A symbolic link. The tail holds its target. */
+  /* A FIFO, socket or device. `mode` holds the type and `rdev` the device number. */
+  QFS_KIND_SPECIAL = 4,
+  /* A hard link. The tail holds the key of the file, which is below QFS_LINK_DIR. The link
+   * repeats the file's mode and birth time for use in listings. */
   QFS_KIND_LINK = 5,
 } QfsKind;
 
 typedef struct {
-  guint32 mode; /* st_mode: file type and permissions */
+  guint32 mode; /* File type and permissions, as in st_mode. */
   guint32 uid;
   guint32 gid;
-  guint32 nlink;  /* LINKs that name it; 0: it is no such file */
-  union {         /* one column: a value is no device */
-    guint64 rdev; /* of special files */
-    /* of values: so many of its bytes are zeros that are not stored; 0: it has no hole. With
-     * QFS_HOLES_UNCOUNTED there may be more. */
+  guint32 nlink;  /* Number of link records that refer to this file; 0 for a file without them. */
+  union {         /* These fields share a column, since a regular file is never a device. */
+    guint64 rdev; /* Device number of a special file. */
+    /* Number of zero bytes in a regular file that are not stored, or 0 if the file has no holes.
+     * If QFS_HOLES_UNCOUNTED is set, the true number may be higher. */
     guint64 holes;
   };
-  guint64 size;                                  /* bytes; 0 for directories and tombstones */
-  gint64 atime_ns, mtime_ns, ctime_ns, btime_ns; /* nanoseconds since 1970, may be negative */
+  guint64 size; /* Size in bytes; 0 for directories and tombstones. */
+  /* File times in nanoseconds since 1970. They may be negative. */
+  gint64 atime_ns, mtime_ns, ctime_ns, btime_ns;
 } QfsAttr;
 
-/* Files that have, or had, several names are at keys of their own below this. */
+/* A file that has, or once had, hard links is stored under an internal key in this directory. */
 #define QFS_LINK_DIR "/link"
-/* As many names as ext4 gives a file. */
+/* Maximum number of hard links to one file. This is the limit of ext4. */
 #define QFS_LINKS_MAX 65000
 
-/* Names a value's chunk rows. `placement` decides the nodes (it is the hash of the key for which
- * the object was made, so at first chunks lie beside their record, and a rename leaves them alone);
- * `unique` is unique in the store. Both zero: no object. */
+/* Identifies the chunk rows of a large value. `placement` selects the nodes that store them. It
+ * is the hash of the key for which the object was created, so chunks start out on the same nodes
+ * as their record, and a rename does not move them. `unique` is unique within the store. If both
+ * fields are zero, there is no object. */
 typedef struct {
   guint64 placement;
   guint64 unique;
@@ -96,54 +109,62 @@ typedef struct {
 
 typedef struct {
   gatomicrefcount refs;
-  /* "NAME" in the root, "NUMBER/NAME" in the directory of that number; "" is the root; keys that
-   * begin with '/' are the store's own and never visible */
+  /* The key is "NAME" for an entry of the root directory, "NUMBER/NAME" for an entry of the
+   * directory with that number, and "" for the root itself. Keys that begin with '/' are
+   * internal and never visible to users. */
   char *key;
-  /* of the file, given once in the life of a store and kept until it is gone; a LINK has that of
-   * its file, a tombstone that of the directory whose name it was last; else 0 */
+  /* The file number, which a store issues only once and which a file keeps until it is deleted.
+   * A link record has the number of its file. A tombstone has the number of the directory that
+   * last had its name. Other records have 0. */
   guint64 number;
   guint64 timestamp;
-  guint64 seq; /* operation that wrote this version; not part of the version's identity */
-  /* operation that first wrote it: a copy gets a new `seq`, but keeps this. No part of the identity
-   * either */
+  /* Sequence number of the write that stored this version. Version comparison ignores it. */
+  guint64 seq;
+  /* Sequence number of the write that first created this version. A copy gets a new `seq` but
+   * keeps `birth`. Version comparison ignores it. */
   guint64 birth;
   QfsKind kind;
   QfsAttr attr;
   QfsObjectId object;
   guint64 tail_offset;
-  GBytes *tail;   /* never NULL; may be empty */
-  GBytes *xattrs; /* never NULL; canonical list: see qfs_xattrs in fs/; opaque here */
-  GBytes *spans;  /* never NULL; see spans.h; empty without an object */
-  /* digest of the data: XXH3 of the bytes if one write brought them all, else chained; of a
-   * directory, and of the tombstone of one: timestamp up to which everything below it counts as
-   * deleted; 0: nothing does */
+  GBytes *tail;   /* The inline bytes from tail_offset on. May be empty, but is never NULL. */
+  GBytes *xattrs; /* Extended attributes, encoded as in xattrs.h. Never NULL. */
+  /* The writes whose chunk rows belong to this version (spans.h). Never NULL, but empty if there
+   * is no object. */
+  GBytes *spans;
+  /* For a file, this is the digest of its data: the XXH3 of the bytes if one write supplied them
+   * all, otherwise a hash chained over the writes. For a directory or its tombstone, this is the
+   * floor: the timestamp up to which everything below the directory counts as deleted, or 0 if
+   * none. */
   guint64 digest;
 } QfsRecord;
 
-/* No bytes, always the same ones: a new reference. */
+/* Returns a new reference to a shared, empty GBytes. */
 GBytes *qfs_bytes_none(void);
-/* Replaces a field of a record; takes `bytes` over. */
+/* Replaces a GBytes field of a record, releasing the old value and taking ownership of `bytes`. */
 static inline void qfs_set_bytes(GBytes **field, GBytes *bytes) {
   g_bytes_unref(*field);
   *field = bytes;
 }
 
-/* zeroed, empty tail, xattrs and spans, kind TOMBSTONE */
+/* Creates a tombstone record for `key` with all numbers zero and with empty tail, xattrs and
+ * spans. */
 QfsRecord *qfs_record_new(const char *key);
-/* The same of the key of `name` in `dir` (qfs_key_join). Key and record are one allocation: the key
- * stays as it is. */
+/* Works like qfs_record_new for the key qfs_key_join(dir, name). The key is part of the record's
+ * allocation and must not be replaced or freed. */
 QfsRecord *qfs_record_new_in(const char *dir, const char *name);
-/* a private, changeable copy (bytes are shared) */
+/* Returns a private copy that the caller may modify. The copy shares the original's GBytes. */
 QfsRecord *qfs_record_copy(const QfsRecord *record);
 QfsRecord *qfs_record_ref(const QfsRecord *record);
-void qfs_record_unref(QfsRecord *record); /* accepts NULL */
+void qfs_record_unref(QfsRecord *record); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRecord, qfs_record_unref)
 
-/* May a record that was read from a file be what it says? Whoever can write there can make sums
- * that are right. */
+/* Returns TRUE if the record's fields are within their limits and consistent with each other.
+ * Records read from disk need this check, because anyone who can write the file can also forge
+ * valid checksums. */
 gboolean qfs_record_is_sound(const QfsRecord *record);
 
-/* A tombstone of `key` at `timestamp` (seq 0, all else zero or empty). */
+/* Creates a tombstone for `key` with the given timestamp. All other fields are zero or empty. */
 QfsRecord *qfs_record_new_tombstone(const char *key, guint64 timestamp);
 
 static inline gboolean qfs_object_is_none(QfsObjectId id) {
@@ -152,11 +173,13 @@ static inline gboolean qfs_object_is_none(QfsObjectId id) {
 static inline gboolean qfs_object_equal(QfsObjectId a, QfsObjectId b) {
   return a.placement == b.placement && a.unique == b.unique;
 }
+/* Returns TRUE if `record` is neither NULL nor a tombstone. */
 static inline gboolean qfs_record_exists(const QfsRecord *record) {
   return record != NULL && record->kind != QFS_KIND_TOMBSTONE;
 }
 
-/* Bytes of a value that are stored: in chunks, and as its tail. Never fewer than there are. */
+/* Returns the number of bytes stored for a value in its chunks and tail, excluding holes. The
+ * result may be too high but is never too low. */
 static inline guint64 qfs_attr_stored(const QfsAttr *attr) {
   return attr->size - MIN(attr->size, attr->holes & ~QFS_HOLES_UNCOUNTED);
 }
@@ -165,8 +188,8 @@ static inline guint64 qfs_record_stored(const QfsRecord *record) {
   return qfs_attr_stored(&record->attr);
 }
 
-/* What it counts for in the size of a store (QfsReplicaStats): nothing, if it is no living value.
- * Accepts NULL. */
+/* Returns the number of bytes that the record adds to the size of the store (QfsReplicaStats).
+ * Only current versions of regular files count. Accepts NULL. */
 static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_VALUE && !qfs_key_is_past(record->key)
              ? qfs_record_stored(record)
@@ -176,70 +199,78 @@ static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
 static inline gboolean qfs_record_is_link(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_LINK;
 }
-/* A LINK at `key` that names `file`, which is at its key already. */
+/* Creates a hard link record at `key` that refers to `file`. The file must already have its key
+ * below QFS_LINK_DIR. */
 QfsRecord *qfs_record_new_link(const char *key, const QfsRecord *file, guint64 timestamp);
-char *qfs_record_link_target(const QfsRecord *link); /* newly allocated */
+/* Returns the key of the file that a hard link refers to. The caller frees the result. */
+char *qfs_record_link_target(const QfsRecord *link);
 
-/* The greatest number in its spans; 0: none. */
+/* Returns the greatest write number in the record's spans, or 0 if they are empty. */
 guint64 qfs_record_newest_write(const QfsRecord *record);
-/* Does the row of this write number belong to the version? */
+/* Returns TRUE if chunk rows with this write number belong to the record's version. */
 gboolean qfs_record_owns(const QfsRecord *record, guint64 number);
 
-/* <0, 0, >0 as version a is older than, the same as, newer than b (R2). Either may be NULL: absent,
- * older than everything. `seq` does not take part. */
+/* Returns <0, 0 or >0 if version `a` is older than, the same as, or newer than version `b`. NULL
+ * stands for an absent version, which is older than any other. Sequence numbers are ignored. */
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 
-/* Canonical encoding used by the tie rule and by checksums: fixed-width big-endian fields in the
- * order kind, number of names, the file's number, attributes, digest, xattrs, object, tail_offset,
- * spans, tail. Timestamp, seq, birth and key are not in it. */
+/* Returns the canonical encoding of the record, which is used for checksums and to order
+ * versions with equal timestamps. It contains everything except the key, timestamp, seq and
+ * birth. checksum.c describes the layout. */
 GBytes *qfs_record_canonical(const QfsRecord *record);
 
-/* XXH3 over key, timestamp, seq, birth and canonical encoding: what the replica stores and
- * verifies. */
+/* Returns the checksum that a replica stores and verifies. It is the XXH3 of the key, timestamp,
+ * seq, birth and canonical encoding. */
 guint64 qfs_record_checksum(const QfsRecord *record);
 
-/* XXH3 over key, timestamp and all but the bytes of the tail, for which `digest` stands: which
- * version it is, wherever it came from. */
+/* Returns a hash that identifies the version regardless of which write stored it. It is the XXH3
+ * of the key, the timestamp and the canonical encoding without the tail, whose content is
+ * represented by `digest`. */
 guint64 qfs_record_version_digest(const QfsRecord *record);
 
-/* XXH3 of bytes; used for digests. */
+/* Returns the XXH3 hash of `len` bytes. */
 guint64 qfs_digest(gconstpointer data, gsize len);
 
-/* Splits `key` at its last '/': *out_dir_len bytes of directory, the name begins at *out_name.
- * "12/c" -> "12", "c"; "a" -> "", "a"; "" -> "", "". The store's own "/a" is "a" in "/", not in
- * "". */
+/* Splits `key` at its last '/'. The first *out_dir_len bytes are the directory, and *out_name
+ * points to the name. For example, "12/c" gives "12" and "c", "a" gives "" and "a", and "" gives
+ * "" and "". The internal key "/a" gives "/" and "a". */
 void qfs_key_split(const char *key, gsize *out_dir_len, const char **out_name);
-const char *qfs_key_name(const char *key); /* the name alone; it points into `key` */
-/* By directory, then by name: <0, 0, >0. */
+const char *qfs_key_name(const char *key); /* Returns a pointer to the name part within `key`. */
+/* Compares two keys by directory, then by name. Returns <0, 0 or >0. */
 int qfs_key_order(const char *a, const char *b);
-char *qfs_key_join(const char *dir, const char *name); /* newly allocated */
-/* Is it one of the store's own keys in `dir`, such as QFS_LINK_DIR? */
+/* Joins a directory and a name into a newly allocated key. This reverses qfs_key_split. */
+char *qfs_key_join(const char *dir, const char *name);
+/* Returns TRUE if `key` is below the internal directory `dir`, such as QFS_LINK_DIR. */
 gboolean qfs_key_is_in(const char *key, const char *dir);
 
-/* Keys of users name directories by number. The key of `name` in that directory, newly
- * allocated. */
+/* Returns the key of `name` in the directory whose file number is `dir`. The caller frees the
+ * result. */
 char *qfs_key_in(guint64 dir, const char *name);
-/* The number of the directory that the key is in; 0: of none, as the root, and as the store's own
- * keys. */
+/* Returns the file number of the directory that contains `key`, or 0 for the root and for
+ * internal keys. */
 guint64 qfs_key_dir(const char *key);
-/* A walk towards the root ends after so many directories: what a host knows of a shared store may
- * be of different ages, and form a loop. */
+/* Maximum number of directories that a walk towards the root follows. In a multi-host store, a
+ * host may have cached directories at different times, so their parent links can form a loop. */
 #define QFS_DEPTH_MAX 4096
-/* The key as a path, newly allocated. `directory` tells the key of a directory, borrowed; NULL: not
- * known, then the path begins with its number: "#12/c". */
+/* Converts a key to a newly allocated path. The callback `directory` returns the key of a
+ * directory (borrowed), or NULL if it is unknown. The path then begins with that directory's
+ * number, as in "#12/c". */
 char *qfs_key_spell(const char *key, const char *(*directory)(guint64 number, gconstpointer data),
                     gconstpointer data);
-/* The directory's part of the keys in it, newly allocated: "" of the root, "12". */
+/* Returns the directory part of the keys in directory number `dir`, such as "12", or "" for the
+ * root. The caller frees the result. */
 char *qfs_dir_text(guint64 dir);
 
-/* Can it be a file's name: 1..QFS_NAME_MAX bytes, no '/', neither "." nor ".."? *out_too_long (may
- * be NULL) tells a length error from others. */
+/* Returns TRUE if `name` is a valid file name. It must have 1 to QFS_NAME_MAX bytes, contain no
+ * '/', and be neither "." nor "..". *out_too_long (may be NULL) reports whether the name is too
+ * long. */
 gboolean qfs_name_is_valid(const char *name, gboolean *out_too_long);
 
-/* Placement hash of a key: XXH3 of its bytes, never 0. A past key has that of its living key. */
+/* Returns the placement hash of a key, which is the XXH3 of its bytes and never 0. A history key
+ * has the hash of its original key. */
 guint64 qfs_key_hash(const char *key);
 
-/* The set-id bits of `mode` that a write or a chown takes away. */
+/* Returns the setuid and setgid bits of `mode` that a write or a chown must clear. */
 guint32 qfs_setid_bits(guint32 mode);
 
 G_END_DECLS

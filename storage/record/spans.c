@@ -1,4 +1,4 @@
-/* spans.c - see spans.h. */
+/* spans.c - encodes, searches and extends the ranges of write numbers that belong to a version. */
 #include "storage/record/spans.h"
 
 #include <string.h>

@@ -1,11 +1,15 @@
-/* spans.h - which writes' chunk rows belong to a version: sorted, disjoint spans of write numbers.
+/* spans.h - the set of writes whose chunk rows belong to a version.
  *
- * A write numbers the chunk rows that it brings with its own number, which no other write ever
- * gets, and lists it in its record. So rows of a write that never got its record are nobody's,
- * wherever they lie and whenever they come to light: no later version can take them for its own.
+ * Each write has a unique number. It labels its chunk rows with that number and adds the number
+ * to the spans of its record. If a write never stores its record, its rows therefore belong to
+ * no version, and no later version can mistake them for its own, wherever and whenever they turn
+ * up.
  *
- * Kept as bytes as they are stored: pairs (lo, hi), 64 bits each, big-endian. Pure functions, any
- * thread.
+ * A set is a list of sorted, disjoint ranges. It is kept in its stored form, as pairs (lo, hi)
+ * of big-endian 64-bit numbers.
+ *
+ * The functions are pure, cannot fail, and may be called from any thread. Each GBytes result is
+ * a new reference.
  */
 #pragma once
 
@@ -14,23 +18,28 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  guint64 lo, hi; /* both belong to it */
+  guint64 lo, hi; /* First and last write number of the range, inclusive. */
 } QfsSpan;
 
+/* Returns a set that consists of the single range [lo, hi]. */
 GBytes *qfs_spans_new(guint64 lo, guint64 hi);
 guint qfs_spans_count(GBytes *spans);
+/* Returns range `i`, which must be less than qfs_spans_count. */
 QfsSpan qfs_spans_get(GBytes *spans, guint i);
-/* The greatest number in it; 0: it is empty. */
+/* Returns the greatest write number in `spans`, or 0 if the set is empty. */
 guint64 qfs_spans_newest(GBytes *spans);
 gboolean qfs_spans_have(GBytes *spans, guint64 number);
-/* The greatest number in it that is at most `number`. FALSE: there is none. */
+/* Finds the greatest write number in `spans` that is at most `number`. Returns FALSE if there is
+ * none. */
 gboolean qfs_spans_floor(GBytes *spans, guint64 number, guint64 *out);
-/* The last span up to `number`, which is greater than all in it: nothing between may be
- * another's. */
+/* Returns a copy of `spans` whose last range is extended to `number`. The number must exceed all
+ * numbers in the set, and no number in between may label a row of an unrelated write. */
 GBytes *qfs_spans_extend(GBytes *spans, guint64 number);
-/* A new span of `number` alone, which is greater than all in it. */
+/* Returns a copy of `spans` with a new range that contains only `number`. The number must exceed
+ * all numbers in the set. */
 GBytes *qfs_spans_append(GBytes *spans, guint64 number);
-/* Gaps that end below `number` are closed: no row of another lies in them any more. */
+/* Returns a copy of `spans` in which the gaps that end below `number` are closed. The caller
+ * must know that those gaps no longer contain rows of unrelated writes. */
 GBytes *qfs_spans_merge(GBytes *spans, guint64 number);
 
 G_END_DECLS

@@ -1,18 +1,19 @@
-/* xattrs.c - see xattrs.h. */
+/* xattrs.c - searches and edits the encoded list of a record's extended attributes. */
 #include "storage/record/xattrs.h"
 
 #include <errno.h>
 #include <string.h>
 
 typedef struct {
-  const guint8 *start; /* of the entry */
+  const guint8 *start; /* First byte of the encoded entry. */
   const guint8 *name;
   gsize name_len;
   const guint8 *value;
   gsize value_len;
 } Entry;
 
-/* The entry at *at, which moves behind it. FALSE: there is none. */
+/* Decodes the entry at offset *at and advances *at past it. Returns FALSE if there is no valid
+ * entry. */
 static gboolean next(GBytes *list, gsize *at, Entry *out) {
   gsize len = 0;
   const guint8 *bytes = list != NULL ? g_bytes_get_data(list, &len) : NULL;
@@ -32,7 +33,7 @@ static gboolean next(GBytes *list, gsize *at, Entry *out) {
   return TRUE;
 }
 
-/* <0, 0, >0 as the entry's name is before, the same as, or after `name`. */
+/* Returns <0, 0 or >0 if the entry's name sorts before, equal to, or after `name`. */
 static int order(const Entry *entry, const char *name) {
   gsize len = strlen(name);
   int bytes = memcmp(entry->name, name, MIN(entry->name_len, len));

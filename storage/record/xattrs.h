@@ -1,10 +1,11 @@
-/* xattrs.h - the list of a record's extended attributes (QfsRecord.xattrs), as bytes.
+/* xattrs.h - the encoding of a record's extended attributes (QfsRecord.xattrs).
  *
- * Entries in the order of their names' bytes, each once, so that equal attributes are equal bytes:
- * length of the name (u8), name, length of the value (u32, big-endian), value. No entries: no
- * bytes.
+ * Each entry consists of the name's length (u8), the name, the value's length (u32, big-endian)
+ * and the value. Entries are unique and sorted bytewise by name, so equal sets of attributes
+ * have equal encodings. An empty list has no bytes.
  *
- * Pure functions, any thread. Bytes that are no such list read as far as they are one.
+ * The functions are pure and may be called from any thread. A malformed list is read up to its
+ * first invalid entry.
  */
 #pragma once
 
@@ -12,23 +13,28 @@
 
 G_BEGIN_DECLS
 
-/* Of one value: what the kernel takes. Of the whole list: every change of the file, also of its
- * bytes, writes it. Of all names, each with a NUL: what listxattr(2) can return. */
+/* Size limits in bytes. The limit for one value is the kernel's. The whole list is limited
+ * because every change of the file, even of its data, rewrites the list. The limit for all
+ * names, each with its NUL, is the most that listxattr(2) can return. */
 #define QFS_XATTR_VALUE_MAX 65536
 #define QFS_XATTRS_MAX 131072
 #define QFS_XATTR_NAMES_MAX 65536
 
-/* The privileges of a program, capabilities(7). */
+/* The attribute that holds a program's file capabilities; see capabilities(7). */
 #define QFS_XATTR_CAPABILITY "security.capability"
 
 typedef enum { QFS_XATTR_SET, QFS_XATTR_CREATE, QFS_XATTR_REPLACE } QfsXattrHow;
 
-/* The value in it, NULL: there is none. Borrowed from `list` (which may be NULL). */
+/* Returns the value of attribute `name`, or NULL if it is not set. The result points into
+ * `list`, which may be NULL. */
 const guint8 *qfs_xattrs_find(GBytes *list, const char *name, gsize *out_len);
-/* A list with the attribute set, or without it (value NULL). 0, or EEXIST, ENODATA, ENOSPC. */
+/* Stores in *out a new list in which attribute `name` is set to `value`, or removed if `value`
+ * is NULL. Returns 0 on success, EEXIST or ENODATA as setxattr(2) and removexattr(2) do, or
+ * ENOSPC if the list would exceed a size limit. */
 int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize len, QfsXattrHow how,
                       GBytes **out);
-/* All names, each with its NUL; without those of "trusted." unless `trusted`. */
+/* Returns a new array of all attribute names, each terminated by a NUL. Names that begin with
+ * "trusted." are included only if `trusted` is TRUE. */
 GByteArray *qfs_xattrs_names(GBytes *list, gboolean trusted);
 
 G_END_DECLS

@@ -1,10 +1,11 @@
-/* bad_row.c - see bad_row.h.
+/* bad_row.c - reports, fingerprints and repairs corrupt records, and walks the record table for
+ * a scrub.
  *
- * A row that can't be read can't be compared with what should take its place. So it is replaced
- * only while it is still, byte for byte, the one that was looked at: its *print*, a digest over the
- * columns as they are stored, says so.
+ * The version of a corrupt row is unknown, so the row cannot be compared with its replacement.
+ * It is therefore replaced only if it is still, byte for byte, the row that the caller examined.
+ * A fingerprint, which is a digest of the stored columns, verifies this.
  *
- * One thread at a time, like the connection.
+ * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/bad_row.h"
 
@@ -33,7 +34,8 @@ static QfsBadRow *note(QfsConnection *connection) {
 }
 
 void qfs_bad_row_note_record(QfsConnection *connection, const char *key) {
-  char *copy = g_strdup(key); /* may be the noted one */
+  /* Copy the key first, because it may belong to the entry that note() frees. */
+  char *copy = g_strdup(key);
   note(connection)->key = copy;
 }
 
@@ -48,7 +50,8 @@ const QfsBadRow *qfs_bad_row(QfsReplica *replica) {
   return qfs_connection(replica)->bad_row;
 }
 
-/* Types and lengths are part of it, so that no two rows look alike. */
+/* The fingerprint includes each column's type and length, so that different rows never produce
+ * the same hash input. */
 guint64 qfs_bad_row_print(sqlite3_stmt *row) {
   g_autoptr(GByteArray) bytes = g_byte_array_new();
   for (int i = 0; i < sqlite3_column_count(row); i++) {
@@ -89,10 +92,11 @@ gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64
                         : qfs_record_store_remove(replica, key, error);
 }
 
-/* A page stops after about this much. */
+/* Approximate maximum size of the records that one call of record_walk returns. */
 #define WALK_BYTES (1024 * 1024)
 
-/* Takes the row into the page. FALSE: failed; a bad row is no failure. */
+/* Appends the current row to `out`, or to `bad` if it is corrupt. Returns FALSE only on other
+ * errors. */
 static gboolean take_row(QfsConnection *connection, sqlite3_stmt *row, gboolean whole,
                          GPtrArray *out, GPtrArray *bad, gssize *bytes_left, GError **error) {
   g_autoptr(GError) local = NULL;
@@ -111,7 +115,8 @@ static gboolean take_row(QfsConnection *connection, sqlite3_stmt *row, gboolean 
   return TRUE;
 }
 
-/* The key in the row; dir and name are the first of its columns. */
+/* Returns the newly allocated key of the current row, whose first two columns must be dir and
+ * name. */
 static char *key_in(sqlite3_stmt *row) {
   const char *dir = (const char *)sqlite3_column_text(row, 0);
   const char *name = (const char *)sqlite3_column_text(row, 1);
@@ -148,7 +153,8 @@ gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, con
       *out_end = g_steal_pointer(&last);
       return TRUE;
     }
-    /* Out of order, paging might go round for ever. */
+    /* A corrupt index can return keys out of order, which could make the caller's paging loop
+     * forever. */
     if (last != NULL && qfs_key_order(key, last) <= 0)
       return qfs_row_astray(connection, "keys", error);
     if (!take_row(connection, cursor, whole, out, bad, &bytes_left, error))

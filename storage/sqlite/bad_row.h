@@ -1,7 +1,10 @@
-/* bad_row.h - rows that do not match their checksum: naming them, and replacing them. Private to
+/* bad_row.h - identifies and replaces rows that do not match their checksum. Private to
  * storage/.
  *
- * Threading and errors: like the connection.
+ * A corrupt row is replaced only if its stored bytes have not changed since the caller examined
+ * it.
+ *
+ * Threading and errors: as in connection.h.
  */
 #pragma once
 
@@ -9,13 +12,17 @@
 
 G_BEGIN_DECLS
 
+/* These functions remember a record or chunk as the connection's latest corrupt row. They copy
+ * their argument. */
 void qfs_bad_row_note_record(QfsConnection *connection, const char *key);
 void qfs_bad_row_note_chunk(QfsConnection *connection, const QfsChunk *chunk);
 
-/* Digest over the columns of the current row as they are stored; never 0. */
+/* Returns the fingerprint of the statement's current row, which is a digest of its columns as
+ * stored. The result is never 0. */
 guint64 qfs_bad_row_print(sqlite3_stmt *row);
 
-/* See QfsReplicaOps. */
+/* These functions implement bad_row, record_print, record_repair and record_walk of
+ * QfsReplicaOps. */
 const QfsBadRow *qfs_bad_row(QfsReplica *replica);
 gboolean qfs_bad_row_record_print(QfsReplica *replica, const char *key, guint64 *out_print,
                                   GError **error);

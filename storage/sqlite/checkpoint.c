@@ -1,25 +1,26 @@
-/* checkpoint.c - keeping the log short, and putting it on stable storage.
+/* checkpoint.c - keeps SQLite's WAL short and syncs it to stable storage.
  *
- * Commits append frames (a page each) to the log. A checkpoint copies frames into the file; when
- * all are copied and no reader needs the log, SQLite's next write begins the log anew from its
- * start.
+ * Each commit appends frames, one per page, to the WAL. A checkpoint copies frames into the
+ * database file. When all frames are copied and no reader needs the WAL, SQLite's next write
+ * restarts the WAL from its beginning. The action depends on the number of frames:
  *
- *   below LOG_SMALL_FRAMES   nothing to do: moving costs two syncs whatever the amount. With little
- *                            space on the disk that is so below LOG_TIGHT_FRAMES only
- *   from there on            a passive checkpoint, which waits for nobody. Readers hold snapshots
- *                            for microseconds, so nearly always everything is copied
- *   from LOG_LARGE_FRAMES    readers kept that from happening: one that waits for them a moment,
- *                            until each has let go of the log, and new ones read the file
+ * - Below LOG_SMALL_FRAMES nothing is done, because a checkpoint costs two syncs regardless of
+ *   its size. When disk space is low, the threshold is LOG_TIGHT_FRAMES.
+ * - Above that threshold a passive checkpoint runs, which does not wait for readers. Read
+ *   transactions last microseconds, so it nearly always copies everything.
+ * - From LOG_LARGE_FRAMES on, readers have evidently prevented a restart. The checkpoint then
+ *   waits briefly until each reader has left the WAL and new readers use the database file.
  *
- * If somebody else takes the disk's last byte, deletes still find space, and give back some: a log
- * that was emptied keeps LOG_KEPT_BYTES, and the file has space for what is in the log, and
- * FILE_SPARE_PAGES more. So the log can always be emptied. With little space on the disk a
- * checkpoint lets go of neither for a moment: somebody else would take it.
+ * Deletions must still work, and free some space, after another program has filled the disk. An
+ * emptied WAL therefore keeps LOG_KEPT_BYTES allocated, and the database file has space for the
+ * WAL's content plus FILE_SPARE_PAGES. So the WAL can always be emptied. When disk space is low,
+ * a checkpoint does not release either reserve even briefly, because another program could take
+ * the space.
  *
- * After each attempt the next is due when the log has grown by another step, so a reader that holds
- * its snapshot for long costs an attempt per step and not per call.
+ * After each attempt, the next one is due when the WAL has grown by another step. A long read
+ * transaction thus costs one attempt per step instead of one per call.
  *
- * Threading: the writer's thread.
+ * Threading: only the writer's thread calls these functions.
  */
 #include "storage/broken.h"
 #include "storage/sqlite/connection.h"
@@ -28,17 +29,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LOG_SMALL_FRAMES 1024 /* 4 MiB of 4 KiB pages */
+#define LOG_SMALL_FRAMES 1024 /* This is 4 MiB with pages of 4 KiB. */
 #define LOG_TIGHT_FRAMES 32
 #define PAGE_BYTES 4096
-#define FRAME_BYTES (PAGE_BYTES + 24) /* a page with its header */
+#define FRAME_BYTES (PAGE_BYTES + 24) /* A WAL frame is a page plus a 24-byte header. */
 #define LOG_KEPT_BYTES (48 * FRAME_BYTES)
 #define LOG_HEADER_BYTES 32
 #define FILE_SPARE_PAGES 64
 #define FILE_STEP_BYTES (256 * 1024)
 #define LOG_LARGE_FRAMES 2048
 #define LOG_STEP_FRAMES 512
-/* What a checkpoint waits for readers. */
+/* Maximum time that a checkpoint waits for readers. */
 #define READERS_WAIT_MS 50
 #define WRITER_BUSY_MS 1000
 
@@ -50,7 +51,7 @@ static int on_commit(void *data, sqlite3 *db, const char *schema, int frames) {
   QfsConnection *connection = data;
 
   if ((guint)frames < connection->log_frames)
-    connection->checkpoint_due = small_frames(connection); /* begun anew */
+    connection->checkpoint_due = small_frames(connection); /* SQLite has restarted the WAL. */
   connection->log_frames = (guint)frames;
   return SQLITE_OK;
 }
@@ -76,7 +77,8 @@ void qfs_connection_hold_space(QfsConnection *connection) {
     qfs_file_watch_end(connection->watch);
 }
 
-/* Where the file system can't do it, or has no space, there is none. */
+/* Preallocates LOG_KEPT_BYTES for the WAL. If the file system cannot do that or is full, the WAL
+ * has no reserve. */
 static void keep_space(const QfsConnection *connection) {
   g_autofree char *path = g_build_filename(connection->dir, "replica.db-wal", NULL);
   const int fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -86,11 +88,14 @@ static void keep_space(const QfsConnection *connection) {
   close(fd);
 }
 
-static _Thread_local gboolean keeps_space; /* this thread is in a checkpoint on a tight disk */
+/* TRUE while this thread runs a checkpoint on a disk that is low on space. */
+static _Thread_local gboolean keeps_space;
 
-/* A checkpoint cuts the file to its pages, and the log to nothing. A log that stays whole does no
- * harm, for the file has all of it. Its beginning alone would undo later commits, so its header
- * goes first (sqlite.org/fileformat2.html, 4.1). */
+/* A checkpoint truncates the database to its page count and the WAL to zero bytes. When disk
+ * space is low, this function keeps the reserved space instead. Keeping the whole WAL is
+ * harmless, because the database already has its content. Keeping only a prefix would undo later
+ * commits, so the WAL header is zeroed before the WAL is shortened (sqlite.org/fileformat2.html,
+ * 4.1). */
 int qfs_connection_ftruncate(int fd, off_t length) {
   static const char no_header[LOG_HEADER_BYTES];
   struct stat st;
@@ -149,11 +154,11 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
   sqlite3_busy_timeout(connection->db, WRITER_BUSY_MS);
   if (code == SQLITE_OK && everything)
     keep_space(connection);
-  connection->pages_held = 0; /* SQLite may have cut the file to what it needs */
+  connection->pages_held = 0; /* SQLite may have truncated the database file to the pages in use. */
   if (connection->watch != NULL)
     qfs_file_watch_end(connection->watch);
-  /* Busy: a reader is in the way. What could be copied was; nothing is lost by trying again later.
-   */
+  /* SQLITE_BUSY means that a reader prevented a complete checkpoint. The remaining frames can
+   * safely be copied later. */
   if (code != SQLITE_OK && (code & 0xff) != SQLITE_BUSY)
     return qfs_connection_fail(connection, "can't move the log into the file", error);
 

@@ -1,16 +1,18 @@
-/* chunk.c - chunk rows of a SQLite replica.
+/* chunk.c - the chunk rows of a SQLite replica.
  *
- * A row is (object, index, version), where version is the number of the write that brought it:
- * writing a part of a value adds a row of a higher number, readers of the old version of the value
- * still find theirs, and older rows are trimmed later. Object and
- * version are stored with their sign bit flipped (schema.c), so order by SQL is order as unsigned.
+ * A row is identified by (object, index, version), where the version is the number of the write
+ * that created it. Writing part of a value adds a row with a higher version. Readers of the old
+ * value still find their rows, which are trimmed later. Object and version are stored with the
+ * sign bit flipped (schema.c), so that SQL sorts them as unsigned numbers.
  *
- * Its bytes are in the column `data`, or that has the place where they are (chunk_file.h).
+ * The column `data` holds either the chunk's bytes or their location in the chunk file
+ * (chunk_file.h).
  *
- * A *lost* chunk is one of which no good copy is left. Its row has no bytes and the sum LOST_SUM,
- * which no bytes have: so who reads it finds a bad row. Only a scan passes it on as what it is.
+ * A lost chunk is one of which no good copy is left. Its row has no data and the checksum
+ * LOST_SUM, which is assumed to match no real data, so a read reports a corrupt row. Only a scan
+ * returns it as a lost chunk.
  *
- * One thread at a time, like the connection.
+ * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/chunk.h"
 
@@ -19,7 +21,7 @@
 #include "storage/sqlite/bad_row.h"
 #include "storage/sqlite/row.h"
 
-/* A page of a walk stops after about this much. */
+/* Approximate maximum size of the data that one call of chunk_walk returns. */
 #define WALK_BYTES (1024 * 1024)
 
 #define LOST_SUM 0
@@ -34,7 +36,8 @@ enum {
   COLUMN_HEAD_CHECKSUM,
   COLUMN_PATCH_OFFSET,
   COLUMN_DATA,
-  COLUMN_PLACE = COLUMN_VERSION + 1, /* of statements about places alone */
+  /* Column of the data's location, in statements that select only the chunk's id and location. */
+  COLUMN_PLACE = COLUMN_VERSION + 1,
 };
 
 void qfs_chunk_free(QfsChunk *chunk) {
@@ -62,16 +65,17 @@ int qfs_chunk_order(const QfsChunk *a, const QfsChunk *b) {
   return 0;
 }
 
-/* Binds ?1 and ?2 (the object), ?3 (the index). */
+/* Binds the object to parameters ?1 and ?2, and the chunk index to ?3. */
 static void bind_place(sqlite3_stmt *statement, QfsObjectId object, guint64 index) {
-  g_assert(index <= G_MAXINT64); /* SQL orders it */
+  g_assert(index <= G_MAXINT64); /* SQL sorts the index as a signed integer. */
   qfs_bind_ordered(statement, 1, object.placement);
   qfs_bind_ordered(statement, 2, object.unique);
   qfs_bind_u64(statement, 3, index);
 }
 
-/* The statement `sql`, at the row with exactly this object, index and version if *out_row; to be
- * reset (QfsCursor). */
+/* Runs statement `sql` for the exact object, index and version of `id`, and sets *out_row if it
+ * found a row. Returns the statement, which the caller must reset (QfsCursor), or NULL on
+ * failure. */
 static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const QfsChunk *id,
                                 gboolean *out_row, GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, sql, error);
@@ -82,7 +86,8 @@ static sqlite3_stmt *find_exact(QfsConnection *connection, QfsSql sql, const Qfs
   return qfs_connection_step(connection, statement, out_row, error) ? statement : NULL;
 }
 
-/* As qfs_row_check_index. */
+/* Verifies that the index entries on both sides of `id` match their rows. Fails with
+ * QFS_REPLICA_ERROR_CORRUPT if they do not. */
 static gboolean check_index(QfsConnection *connection, const QfsChunk *id, GError **error) {
   gboolean differs;
   g_autoptr(QfsCursor) cursor =
@@ -90,7 +95,7 @@ static gboolean check_index(QfsConnection *connection, const QfsChunk *id, GErro
   return cursor != NULL && (!differs || qfs_row_astray(connection, "chunks", error));
 }
 
-/* `place` 0: the bytes go into the row. */
+/* Binds all columns of a chunk row. If the location is 0, the data is stored in the row itself. */
 static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 checksum,
                        guint64 place) {
   bind_place(statement, chunk->object, chunk->index);
@@ -108,7 +113,7 @@ static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 c
     qfs_bind_bytes(statement, 9, chunk->data);
 }
 
-/* Of a row that names a chunk and its place. */
+/* Returns the object, index and version of the current chunk row. */
 static QfsChunk row_id(sqlite3_stmt *row) {
   return (QfsChunk){.object = {.placement = qfs_column_ordered(row, COLUMN_OBJECT_PLACEMENT),
                                .unique = qfs_column_ordered(row, COLUMN_OBJECT_UNIQUE)},
@@ -116,14 +121,15 @@ static QfsChunk row_id(sqlite3_stmt *row) {
                     .version = qfs_column_ordered(row, COLUMN_VERSION)};
 }
 
-/* The row goes, or its bytes are replaced. */
+/* Releases the chunk file block, if any, of a row that is being deleted or replaced. */
 static void let_block_go(QfsConnection *connection, sqlite3_stmt *row) {
   const QfsChunk id = row_id(row);
   if (sqlite3_column_type(row, COLUMN_PLACE) == SQLITE_INTEGER)
     qfs_blocks_remove(connection->blocks, &id, qfs_column_u64(row, COLUMN_PLACE));
 }
 
-/* ... of the one that is about to be replaced. */
+/* Looks up the stored row that `chunk` is about to replace and releases its block in the chunk
+ * file. */
 static gboolean leave_block(QfsConnection *connection, const QfsChunk *chunk, GError **error) {
   gboolean row;
   g_autoptr(QfsCursor) cursor = find_exact(connection, QFS_SQL_CHUNK_PLACE, chunk, &row, error);
@@ -150,7 +156,7 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   g_assert(chunk->seq <= G_MAXINT64);
-  /* New rows are the rule. */
+  /* Try an insert first, because most chunk rows are new. */
   if (!run_with_chunk(connection, QFS_SQL_CHUNK_INSERT, chunk, checksum, place, error))
     return qfs_connection_wrote(connection, FALSE);
   if (sqlite3_changes64(connection->db) > 0) {
@@ -158,7 +164,7 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
     return TRUE;
   }
   if (checksum == LOST_SUM && !BROKEN(lost_chunk_replaces))
-    return TRUE; /* what is there may be a good copy */
+    return TRUE; /* A lost chunk must not replace an existing row, which may be a good copy. */
   return qfs_connection_wrote(connection, leave_block(connection, chunk, error) &&
                                               run_with_chunk(connection, QFS_SQL_CHUNK_UPDATE,
                                                              chunk, checksum, place, error));
@@ -183,7 +189,8 @@ static void fail_unreadable(QfsConnection *connection, GError **error) {
                            "the bytes of its chunks can't be read");
 }
 
-/* NULL: they are not to be had, with `error` if the disk failed. */
+/* Reads chunk data from the chunk file. Returns NULL if the data is unavailable, and sets
+ * `error` only if the cause was an I/O error. */
 static GBytes *read_place(QfsConnection *connection, guint64 place, GError **error) {
   gboolean failed = FALSE;
   GBytes *data = qfs_blocks_read(connection->blocks, place, &failed);
@@ -197,7 +204,8 @@ static gboolean is_sum(const QfsChunk *chunk, guint64 checksum) {
          (BROKEN(storage_chunk_unchecked) || checksum == qfs_chunk_checksum(chunk, chunk->data));
 }
 
-/* S4. Always FALSE. */
+/* Records `chunk` as the latest corrupt row and sets QFS_REPLICA_ERROR_BAD_ROW. Always returns
+ * FALSE. */
 static gboolean fail_bad(QfsConnection *connection, const QfsChunk *chunk, GError **error) {
   qfs_bad_row_note_chunk(connection, chunk);
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_BAD_ROW, error,
@@ -222,8 +230,9 @@ QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *plac
   return NULL;
 }
 
-/* The chunk in the current row, verified; NULL with BAD_ROW. `lost_too`: a lost one comes without
- * data. */
+/* Reads and verifies the chunk in the current row. Returns NULL with QFS_REPLICA_ERROR_BAD_ROW
+ * if it is corrupt. With lost_too, a lost chunk is returned without data instead of causing an
+ * error. */
 static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboolean with_data,
                             gboolean lost_too, GError **error) {
   g_autoptr(QfsChunk) chunk = g_new0(QfsChunk, 1);
@@ -266,7 +275,7 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
   g_autoptr(QfsCursor) cursor = statement;
   bind_place(cursor, object, index);
   qfs_bind_ordered(cursor, 4, max_version);
-  /* At most two rows: the one that is wanted, and one that is too new. */
+  /* The statement returns at most two rows: the requested version and one that is too new. */
   while (found == NULL) {
     if (!qfs_connection_step(connection, cursor, &row, error))
       return FALSE;
@@ -291,7 +300,8 @@ gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 in
   return TRUE;
 }
 
-/* Runs a DELETE of chunk rows whose first three parameters are bound by bind_place. */
+/* Runs a DELETE statement on chunk rows and releases their blocks. The statement's parameters
+ * are the object (two values) and `index`, optionally followed by `version` and `from`. */
 static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId object, guint64 index,
                             guint64 version, guint64 from, GError **error) {
   if (!qfs_connection_may_write(connection, error))
@@ -332,7 +342,8 @@ gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint lim
   QfsConnection *connection = qfs_connection(replica);
   gboolean row;
 
-  if (!delete_rows(connection, QFS_SQL_CHUNK_DROP, object, limit, 0, 0, error)) /* ?3: LIMIT */
+  /* This statement uses the index parameter (?3) as its LIMIT. */
+  if (!delete_rows(connection, QFS_SQL_CHUNK_DROP, object, limit, 0, 0, error))
     return FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_CHUNK_ANY, error);
   if (statement == NULL)
@@ -346,7 +357,8 @@ gboolean qfs_chunk_store_drop(QfsReplica *replica, QfsObjectId object, guint lim
   return TRUE;
 }
 
-/* (seq, object, index, version) of a as against b; seq only if it counts. */
+/* Compares two chunks by (object, index, version). With by_seq, the sequence number is compared
+ * first. */
 static int compare_places(const QfsChunk *a, const QfsChunk *b, gboolean by_seq) {
   if (by_seq && a->seq != b->seq)
     return a->seq < b->seq ? -1 : 1;
@@ -361,7 +373,8 @@ static void bind_after(sqlite3_stmt *statement, const QfsChunk *place) {
   qfs_bind_ordered(statement, 5, place->version);
 }
 
-/* Appends rows after `place` until they end or there are `limit`. Resets the statement. */
+/* Appends to `out` at most `limit` chunk rows that follow the given position. Resets the
+ * statement. */
 static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, const QfsChunk *place,
                         gboolean by_seq, gboolean with_data, guint limit, GPtrArray *out,
                         gboolean *out_more, GError **error) {
@@ -378,7 +391,8 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, cons
     }
     if (ok)
       chunk = read_chunk(connection, cursor, with_data, TRUE, error);
-    /* Out of order, paging might go round for ever. */
+    /* A corrupt index can return chunks out of order, which could make the caller's paging loop
+     * forever. */
     if (chunk != NULL && compare_places(last, chunk, by_seq) >= 0) {
       qfs_row_astray(connection, by_seq ? "operations" : "chunks", error);
       g_clear_pointer(&chunk, qfs_chunk_free);
@@ -405,7 +419,8 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
                               gboolean with_data, guint limit, GPtrArray *out, gboolean *out_more,
                               GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  /* The place that the scan goes on from; without `after`, above every row of after_seq. */
+  /* The scan continues after this position. Without `after`, the position is above every row
+   * whose sequence number is after_seq. */
   const QfsChunk place = {
       .seq = after_seq,
       .object = after != NULL ? after->object : (QfsObjectId){G_MAXUINT64, G_MAXUINT64},
@@ -417,7 +432,7 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
 
   if (statement == NULL)
     return FALSE;
-  if (after_seq > G_MAXINT64) { /* nothing can be above it */
+  if (after_seq > G_MAXINT64) { /* No stored sequence number exceeds G_MAXINT64. */
     *out_more = FALSE;
     return TRUE;
   }
@@ -434,7 +449,8 @@ gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error) {
   return TRUE;
 }
 
-/* Rows that are looked at in one idle time: some milliseconds. */
+/* Number of rows that the search for unreferenced blocks examines in one step, which takes a few
+ * milliseconds. */
 #define SEARCH_ROWS 10000
 
 gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, GError **error) {
@@ -461,7 +477,7 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
   return TRUE;
 }
 
-/* ---- bad rows ---- */
+/* ---- corrupt rows ---- */
 
 gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
                                GError **error) {
@@ -501,14 +517,16 @@ gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64
   *out_done = found == print && (found != 0 || chunk != NULL);
   if (!*out_done)
     return TRUE;
-  /* A lost one takes an empty place only. */
+  /* Storing a lost chunk never replaces an existing row, so the corrupt row must be removed
+   * first. */
   return (found == 0 || (chunk != NULL && chunk->data != NULL) ||
           qfs_chunk_store_remove(replica, id->object, id->index, id->version, error)) &&
          (chunk == NULL || qfs_chunk_store_put(replica, chunk, error));
 }
 
-/* The chunk in the row; NULL with *out_failed FALSE: it is bad, and noted. `last`: the good one
- * before it. */
+/* Reads the chunk in the current row and checks that it sorts after `last`, the previous good
+ * chunk. If the row is corrupt, appends it to `bad` and returns NULL. On any other error,
+ * returns NULL and sets *out_failed. */
 static QfsChunk *walk_row(QfsConnection *connection, sqlite3_stmt *row, gboolean whole,
                           const QfsChunk *last, GPtrArray *bad, gboolean *out_failed,
                           GError **error) {
@@ -521,7 +539,8 @@ static QfsChunk *walk_row(QfsConnection *connection, sqlite3_stmt *row, gboolean
   }
   if (chunk == NULL)
     g_propagate_error(error, g_steal_pointer(&local));
-  else if (qfs_chunk_order(last, chunk) >= 0) /* paging might go round for ever */
+  /* Chunks out of order could make the caller's paging loop forever. */
+  else if (qfs_chunk_order(last, chunk) >= 0)
     qfs_row_astray(connection, "chunks", error);
   else
     return g_steal_pointer(&chunk);
@@ -533,7 +552,7 @@ gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const 
                               gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                               gboolean *out_more, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  const QfsChunk first = {.seq = 0}; /* there is no object 0 */
+  const QfsChunk first = {.seq = 0}; /* No object has id 0, so this sorts before every chunk. */
   const QfsChunk *last = after != NULL ? after : &first;
   sqlite3_stmt *statement =
       qfs_connection_statement(connection, whole ? QFS_SQL_CHUNK_WALK : QFS_SQL_CHUNK_LIST, error);

@@ -1,4 +1,10 @@
-/* chunk.h - chunk rows of a SQLite replica: see QfsReplicaOps for effects. Private to storage/. */
+/* chunk.h - the chunk operations of a SQLite replica. Private to storage/.
+ *
+ * A function without a comment implements the corresponding member of QfsReplicaOps, which
+ * replica.h documents.
+ *
+ * Threading and errors: as in connection.h.
+ */
 #pragma once
 
 #include "storage/sqlite/connection.h"
@@ -20,16 +26,19 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
                               GError **error);
 gboolean qfs_chunk_store_list(QfsReplica *replica, const QfsChunk *after, guint limit,
                               GPtrArray *out, gboolean *out_more, GError **error);
-/* A chunk whose bytes are in a block already. */
+/* Stores the row of a chunk whose data is already in the chunk file. */
 gboolean qfs_chunk_store_put_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error);
-/* Its chunk, with its bytes; NULL with `error`, as chunk_get. */
+/* Reads and verifies a chunk whose data is in the chunk file. Returns a new chunk with its data.
+ * On failure returns NULL and sets `error`, as chunk_get does. */
 QfsChunk *qfs_chunk_store_read_placed(QfsReplica *replica, const QfsPlaced *placed, GError **error);
-/* Goes on looking for blocks that nobody names (chunk_file.h B4), for some milliseconds unless
- * `to_the_end`. Outside transactions. */
+/* Continues the search for unreferenced blocks in the chunk file. Works for a few milliseconds,
+ * or until the search is complete if to_the_end is set. Must be called outside a transaction. */
 gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, GError **error);
+/* Deletes all chunk rows as part of the open transaction. */
 gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error);
 
-/* Bad rows. */
+/* These functions implement chunk_exact, chunk_print, chunk_repair and chunk_walk, which find
+ * and repair corrupt rows. */
 gboolean qfs_chunk_store_exact(QfsReplica *replica, const QfsChunk *id, QfsChunk **out_chunk,
                                GError **error);
 gboolean qfs_chunk_store_print(QfsReplica *replica, const QfsChunk *id, guint64 *out_print,

@@ -1,12 +1,12 @@
-/* connection.c - one SQLite connection: set-up, statements, transactions, errors.
+/* connection.c - setup, statements, transactions and error handling of one SQLite connection.
  *
- * A commit is written to the log without waiting for the disk (synchronous=NORMAL): it survives the
- * death of the process. A durable commit then syncs the log file itself, once. Because the log is
- * written in order, and because SQLite syncs the log before it moves it and the file after, that
- * puts this and every earlier commit on stable storage. (SQLite can't be told so at commit: the
- * safety level can't change within a transaction.)
+ * A commit is written to the WAL without waiting for the disk (synchronous=NORMAL), which is
+ * enough to survive a crash of the process. A durable commit then syncs the WAL file once. This
+ * puts that commit and all earlier ones on stable storage, because the WAL is written in order
+ * and because SQLite syncs the WAL before a checkpoint and the database after it. SQLite cannot
+ * be asked to sync at commit time, since its safety level cannot change inside a transaction.
  *
- * One thread at a time per connection; connections of several threads share nothing.
+ * Only one thread at a time may use a connection. Connections share no state.
  */
 #include "storage/sqlite/connection.h"
 #include "storage/broken.h"
@@ -22,17 +22,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* How long a writer waits for someone with the sqlite3 shell, and a reader for the recovery of a
- * log. */
+/* Busy timeouts. A writer may have to wait for a user of the sqlite3 shell, and a reader for the
+ * recovery of the WAL. */
 #define WRITER_BUSY_MS 1000
 #define READER_BUSY_MS 200
-/* A log that grew beyond this is cut when it is begun anew. */
+/* A WAL that has grown beyond this size is truncated when it restarts. */
 #define LOG_KEPT_BYTES (16 * 1024 * 1024)
-/* Instructions of SQLite's virtual machine that one statement may take with all its rows, counted
- * in millions: some 10 seconds. A search that passes over fifty million tombstones takes as
- * many. */
+/* A statement may execute at most WORK_MAX * WORK_STEP instructions of SQLite's virtual machine,
+ * which takes about 10 seconds. That is enough for a search that skips fifty million tombstones. */
 #define WORK_STEP 1000000
-/* What SQLite puts behind the name of a database: "-journal". */
+/* Length of "-journal", the longest suffix that SQLite appends to the path of a database. */
 #define PATH_MORE_BYTES 8
 #define WORK_MAX 500
 
@@ -42,11 +41,12 @@ static QfsReplicaError error_code(int sqlite_code, int system_errno) {
     return QFS_REPLICA_ERROR_NO_SPACE;
   case SQLITE_CORRUPT:
   case SQLITE_NOTADB:
-  case SQLITE_INTERRUPT: /* WORK_MAX */
+  case SQLITE_INTERRUPT: /* The statement exceeded WORK_MAX. */
     return QFS_REPLICA_ERROR_CORRUPT;
   case SQLITE_IOERR:
   case SQLITE_CANTOPEN:
-    if (system_errno == ENOSPC) /* an index of the log that can't grow is no SQLITE_FULL */
+    /* SQLite does not report SQLITE_FULL when the WAL index cannot grow. */
+    if (system_errno == ENOSPC)
       return QFS_REPLICA_ERROR_NO_SPACE;
     return QFS_REPLICA_ERROR_IO;
   default:
@@ -59,9 +59,10 @@ gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError
   int system_errno = sqlite3_system_errno(connection->db);
   gboolean by_system = (code & 0xff) == SQLITE_IOERR || (code & 0xff) == SQLITE_CANTOPEN;
 
+  /* SQLite itself syncs during checkpoints and when it starts a new WAL. Any failed sync makes
+   * the connection unusable. */
   if (code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC)
-    connection->has_failed = !BROKEN(
-        storage_after_failed_sync); /* Q4; SQLite syncs by itself in checkpoints and in new logs */
+    connection->has_failed = !BROKEN(storage_after_failed_sync);
   g_set_error(error, QFS_REPLICA_ERROR, error_code(code, system_errno),
               "%s: %s: %s (SQLite %d%s%s)", connection->path, what, sqlite3_errmsg(connection->db),
               code, by_system && system_errno != 0 ? ", " : "",
@@ -96,8 +97,10 @@ sqlite3_file *qfs_connection_file(QfsConnection *connection) {
   return file;
 }
 
-/* Its index can't be written, or is lost: shm_guard.h, file_watch.h. Without an index nothing may
- * be moved any more either. Readers find all in a page that is this process's own. */
+/* Marks the connection as failed if its WAL index is lost or can no longer be written (see
+ * shm_guard.h and file_watch.h). With a lost index, the checkpoint on close is disabled too. A
+ * reader can continue if an index page has merely become private to this process, since that
+ * page is still complete. */
 static void look_at_index(QfsConnection *connection) {
   const QfsShmState state =
       connection->watch != NULL && qfs_file_watch_is_index_cut(connection->watch)
@@ -142,7 +145,8 @@ sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GEr
     return *statement;
   const int code = sqlite3_prepare_v3(connection->db, qfs_sql_text[id], -1,
                                       SQLITE_PREPARE_PERSISTENT, statement, NULL);
-  /* The text is ours: it is the schema in the file that is not what it was. */
+  /* The SQL is built into the program, so a compilation error means that the schema in the
+   * database was altered. */
   if ((code & 0xff) == SQLITE_ERROR)
     qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, "%s: %s",
                              qfs_sql_text[id], sqlite3_errmsg(connection->db));
@@ -155,7 +159,7 @@ gboolean qfs_connection_step(QfsConnection *connection, sqlite3_stmt *statement,
                              GError **error) {
   int code = sqlite3_step(statement);
 
-  if (!has_index(connection)) { /* what the log has was not found, and older pages were read */
+  if (!has_index(connection)) { /* Without the WAL index, SQLite may have read outdated pages. */
     sqlite3_reset(statement);
     return qfs_connection_is_usable(connection, error);
   }
@@ -204,13 +208,14 @@ gboolean qfs_connection_number(QfsConnection *connection, const char *sql, gint6
   return ok;
 }
 
-/* Not 0: SQLite gives up, with SQLITE_INTERRUPT. */
+/* Progress handler that limits the work of one statement. A nonzero result makes SQLite abort
+ * with SQLITE_INTERRUPT. */
 static int on_work(void *data) {
   QfsConnection *connection = data;
   return ++connection->work > connection->work_max;
 }
 
-static gint sync_nothing; /* atomic */
+static gint sync_nothing; /* Nonzero if syncs are disabled in this process. Atomic. */
 
 void qfs_sqlite_replica_sync_nothing(void) {
   g_atomic_int_set(&sync_nothing, 1);
@@ -220,8 +225,9 @@ gboolean qfs_sqlite_replica_syncs(void) {
   return !g_atomic_int_get(&sync_nothing);
 }
 
-/* Memory: up to 7 nodes with a writer and three readers each, so caches are small; the kernel's
- * page cache is behind them. */
+/* Returns the pragmas for a new connection. SQLite's page caches are kept small, because a
+ * process may run 7 nodes with a writer and three readers each, and the kernel's page cache
+ * backs them. */
 static const char *set_up_sql(gboolean is_writer) {
   return is_writer ? "PRAGMA synchronous = NORMAL; PRAGMA cache_size = -2000; PRAGMA mmap_size = 0;"
                      "PRAGMA secure_delete = OFF; PRAGMA temp_store = MEMORY;"
@@ -231,9 +237,9 @@ static const char *set_up_sql(gboolean is_writer) {
                      "PRAGMA cell_size_check = ON;";
 }
 
-/* In the place of SQLite's own open(2): what stands in a file's place must not make it wait
- * (plain_file.h). It opens directories, too, to sync them, and other programs' files by names that
- * it has followed to their end. */
+/* Replaces open(2) in SQLite's VFS, so that a FIFO or device in place of a file cannot block it
+ * (compare plain_file.h). Directories are allowed because SQLite opens them to sync them.
+ * Symbolic links need no check here, because SQLite resolves paths before it opens them. */
 static int open_for_sqlite(const char *path, int flags, int mode) {
   struct stat st;
   const int fd = open(path, flags | O_NONBLOCK, mode);
@@ -244,8 +250,8 @@ static int open_for_sqlite(const char *path, int flags, int mode) {
   return -1;
 }
 
-/* A quota, or a limit of file sizes, leaves as little space as a full disk: SQLite tells only
- * ENOSPC from a disk that is broken. */
+/* Reports an exceeded quota or file size limit as ENOSPC. That is the only error that SQLite
+ * treats as a full disk and not as a disk failure. */
 static ssize_t full_if_limited(ssize_t written) {
   if (written < 0 && (errno == EDQUOT || errno == EFBIG))
     errno = ENOSPC;
@@ -277,8 +283,9 @@ void qfs_connection_configure(void) {
   g_once_init_leave(&done, 1);
 }
 
-/* The file may be anybody's: nothing in its schema acts by itself, and no call works for ever on
- * pages that lead in circles. */
+/* Hardens the connection against a malicious database file. Triggers, views and foreign keys are
+ * disabled, and the work of a statement is limited so that a cycle of pages cannot make it run
+ * forever. */
 static void distrust(QfsConnection *connection) {
   static const int off[] = {SQLITE_DBCONFIG_ENABLE_TRIGGER, SQLITE_DBCONFIG_ENABLE_VIEW,
                             SQLITE_DBCONFIG_ENABLE_FKEY, SQLITE_DBCONFIG_TRUSTED_SCHEMA};
@@ -331,7 +338,7 @@ gboolean qfs_connection_start_log(QfsConnection *connection, GError **error) {
   sqlite3_stmt *statement = NULL;
 
   g_assert(connection->is_writer);
-  /* Where it can't be turned on, SQLite says so by the mode that it answers, not by an error. */
+  /* If WAL mode cannot be enabled, SQLite returns the previous journal mode instead of an error. */
   if (sqlite3_prepare_v2(connection->db, "PRAGMA journal_mode = WAL", -1, &statement, NULL) !=
           SQLITE_OK ||
       sqlite3_step(statement) != SQLITE_ROW) {
@@ -340,7 +347,8 @@ gboolean qfs_connection_start_log(QfsConnection *connection, GError **error) {
     return FALSE;
   }
   gboolean is_on = sqlite3_stricmp((const char *)sqlite3_column_text(statement, 0), "wal") == 0;
-  /* The answer comes before the change is committed, which may still fail. */
+  /* SQLite returns the new journal mode before it commits the change, so the commit can still
+   * fail. */
   gboolean is_kept = sqlite3_step(statement) == SQLITE_DONE;
   if (!is_kept)
     qfs_connection_fail(connection, "write-ahead logging can't be turned on", error);
@@ -372,14 +380,16 @@ void qfs_connection_close(QfsConnection *connection) {
   for (guint i = 0; i < QFS_SQL_COUNT; i++)
     sqlite3_finalize(connection->statements[i]);
   if (connection->watch != NULL && connection->shm_state == QFS_SHM_SHARED)
-    look_at_index(connection); /* a reader may have met it first */
+    /* A reader may have hit a fault in the WAL index that this writer has not noticed yet. */
+    look_at_index(connection);
   int code = sqlite3_close(connection->db);
-  g_assert(code == SQLITE_OK); /* everything was finalized */
-  /* It is only there if another process has it open, too, and says what is no longer so. */
+  g_assert(code == SQLITE_OK); /* Closing cannot fail, because all statements are finalized. */
+  /* The WAL index file outlives the connection only if another process also has it open. Its
+   * content is then stale and must be discarded. */
   if (connection->is_writer && connection->shm_state != QFS_SHM_SHARED)
     void_index(connection);
   if (connection->lock_fd >= 0)
-    close(connection->lock_fd); /* gives the lock back */
+    close(connection->lock_fd); /* Releases the lock. */
   g_clear_pointer(&connection->meta, g_bytes_unref);
   qfs_bad_row_free(connection->bad_row);
   qfs_file_watch_unref(connection->watch);
@@ -409,9 +419,9 @@ gboolean qfs_connection_begin_read(QfsConnection *connection, gboolean *out_open
 }
 
 void qfs_connection_end_read(QfsConnection *connection, gboolean opened) {
+  /* Nothing was written, so the commit can fail only if the transaction has already ended. */
   if (opened && !sqlite3_get_autocommit(connection->db))
-    run_id(connection, QFS_SQL_COMMIT,
-           NULL); /* nothing was written: can't fail but by being over */
+    run_id(connection, QFS_SQL_COMMIT, NULL);
 }
 
 static guint data_version(QfsConnection *connection) {
@@ -456,8 +466,9 @@ gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok) {
 gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GError **error) {
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
+  /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
   if (qfs_sqlite_replica_syncs() && !BROKEN(storage_bytes_not_synced) &&
-      !qfs_blocks_sync(connection->blocks)) /* chunk_file.h B2 */
+      !qfs_blocks_sync(connection->blocks))
     return qfs_connection_give_up(connection, error, "the bytes of its chunks can't be synced");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))
     return qfs_connection_wrote(connection, FALSE);
@@ -472,7 +483,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
 }
 
 void qfs_connection_rollback(QfsConnection *connection) {
-  /* After some errors SQLite has rolled back by itself. */
+  /* After some errors, SQLite has already rolled the transaction back. */
   if (!sqlite3_get_autocommit(connection->db) &&
       sqlite3_exec(connection->db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK)
     connection->has_failed = TRUE;

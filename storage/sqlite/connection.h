@@ -1,19 +1,24 @@
-/* connection.h - one SQLite connection to a replica's file and what is known beside it. Private.
+/* connection.h - one SQLite connection to a replica's database, with its associated state.
+ * Private to storage/.
  *
- * Owns: the connection's pragmas, its prepared statements, transactions, the translation of
- * SQLite's errors, moving the log. Leaves to others: tables (schema.c), what the statements say
- * (statements.c), what they mean (record_store.c, chunk.c, intent.c, meta.c), the lock file
- * (tables.c).
+ * This module handles the connection's pragmas, prepared statements, transactions and
+ * checkpoints, and translates SQLite's errors. The tables are defined in schema.c and the SQL in
+ * statements.c. The operations are in record_store.c, chunk.c, intent.c and meta.c, and tables.c
+ * takes the lock file.
  *
  * Invariants
- *  Q1. One writing connection per file in the whole system (the lock file); readers never write.
- *  Q2. A statement is reset before the function that stepped it returns: an open statement would be
- *      an open snapshot, and would hold up the log.
- *  Q3. `counters` and `meta` are those of the open transaction; on rollback they return to the
- *      committed.
- *  Q4. After a failed fsync nothing but close works: what the kernel dropped can't be known.
+ *  Q1. The lock file ensures that a database has only one writing connection in the whole
+ *      system. Readers never write.
+ *  Q2. A statement is reset before the function that stepped it returns. An active statement
+ *      would keep a read transaction open and hold up checkpoints.
+ *  Q3. `counters` and `meta` reflect the open transaction. A rollback restores the committed
+ *      state.
+ *  Q4. After a failed fsync, every operation except close fails, because it is unknown which
+ *      data the kernel has dropped.
  *
- * Threading: one thread at a time. Errors: QFS_REPLICA_ERROR, message with path and SQLite's words.
+ * Threading: one thread at a time may use a connection. Calls block on disk I/O.
+ * Errors: functions set a GError in QFS_REPLICA_ERROR, whose message contains the path and
+ * SQLite's own message.
  */
 #pragma once
 
@@ -27,7 +32,7 @@
 
 G_BEGIN_DECLS
 
-/* Every statement that runs more than once; texts in statements.c. */
+/* Identifies each SQL statement that runs more than once. statements.c has the SQL. */
 typedef enum {
   QFS_SQL_BEGIN_READ,
   QFS_SQL_BEGIN_WRITE,
@@ -47,7 +52,9 @@ typedef enum {
   QFS_SQL_RECORD_HEAD,
   QFS_SQL_RECORD_KIND,
   QFS_SQL_RECORD_PUT,
-  QFS_SQL_RECORD_RENEW, /* the same where the row's kind and number stay; else nothing happens */
+  /* Like QFS_SQL_RECORD_PUT, but leaves an existing row unchanged unless its kind and file
+   * number stay the same. */
+  QFS_SQL_RECORD_RENEW,
   QFS_SQL_RECORD_REMOVE,
   QFS_SQL_RECORD_SCAN_EQUAL,
   QFS_SQL_RECORD_SCAN_ABOVE,
@@ -89,126 +96,152 @@ typedef enum {
 extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
 typedef struct {
-  guint64 records, tombstones, chunks, value_bytes; /* as in QfsReplicaStats */
-  guint64 blocks; /* the file with the bytes of chunks has so many at least */
+  guint64 records, tombstones, chunks, value_bytes; /* See QfsReplicaStats for these counters. */
+  guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
 } QfsCounters;
 
 typedef struct {
-  QfsReplica base; /* first: ops are called with a pointer to it */
+  QfsReplica base; /* Must be the first member, because operations cast it to QfsConnection. */
   sqlite3 *db;
   char *dir;
-  char *path; /* of replica.db in dir */
+  char *path; /* Path of replica.db in `dir`. */
   gboolean is_writer;
   gboolean sync_always;
-  int lock_fd;                /* writer: the lock file, else -1 */
-  gboolean has_start_reserve; /* the lock file holds space: tables.c */
+  int lock_fd; /* The lock file of a writer, or -1 in a reader. */
+  /* Disk space for the next start has been reserved in the lock file. */
+  gboolean has_start_reserve;
   sqlite3_stmt *statements[QFS_SQL_COUNT];
 
-  gboolean in_transaction;   /* writer: between begin and commit or rollback */
-  gboolean is_broken;        /* a call of this transaction failed: only rollback may follow */
-  gboolean has_failed;       /* Q4 */
-  guint64 work, work_max;    /* of the latest statement, and what it may be */
-  QfsShmState shm_state;     /* of its log's index */
-  guint shm_hits;            /* ... as of so many */
-  gboolean is_beyond_repair; /* damaged so that it can't even be emptied */
+  gboolean in_transaction; /* A write transaction is open. */
+  gboolean is_broken;      /* A call in this transaction failed, so it can only be rolled back. */
+  gboolean has_failed;     /* The connection is unusable, for example after a failed sync. */
+  /* Work done by the latest statement, and its limit, in units of WORK_STEP instructions of
+   * SQLite's virtual machine. */
+  guint64 work, work_max;
+  QfsShmState shm_state;     /* State of the WAL index. */
+  guint shm_hits;            /* Value of qfs_shm_guard_hits when shm_state was last updated. */
+  gboolean is_beyond_repair; /* The database is too corrupt even to be emptied. */
 
-  QfsBlocks *blocks; /* the bytes of chunks that are not in their rows */
-  guint64 searched; /* rowid of the last chunk that was looked at for its block (chunk_file.h B4) */
-  QfsVersionCache *versions; /* writer */
-  QfsReadCache *read_cache;  /* reader */
-  /* SQLite's, after the latest commit: another one means that somebody else wrote */
+  QfsBlocks *blocks; /* The chunk file, for chunk data that is not stored in rows. */
+  /* Rowid of the last chunk that the search for unreferenced blocks has examined. */
+  guint64 searched;
+  QfsVersionCache *versions; /* Cache of stored timestamps; NULL in a reader. */
+  QfsReadCache *read_cache;  /* Cache of recently read records; NULL in a writer. */
+  /* SQLite's data version after the latest commit. A different value means that another
+   * connection has written to the database. */
   guint data_version;
-  QfsBadRow *bad_row; /* of the latest BAD_ROW */
+  QfsBadRow *bad_row; /* The row that caused the latest QFS_REPLICA_ERROR_BAD_ROW. */
   QfsCounters counters, committed_counters;
-  GBytes *meta; /* encoding of the metadata in the file as of this transaction; NULL: unknown */
+  /* Encoding of the stored metadata as of the open transaction, or NULL if unknown. */
+  GBytes *meta;
 
-  QfsFileWatch *watch;  /* writer; NULL while it is being opened */
-  guint log_frames;     /* in the log after the latest commit */
-  guint checkpoint_due; /* when log_frames reaches this, the log is worth moving */
-  gint64 pages_held;    /* for which the file has space on the disk; 0: not known */
-  gboolean is_tight;    /* there is little space on the disk */
+  /* Watch on the database file. NULL in a reader, and in a writer that is still being opened. */
+  QfsFileWatch *watch;
+  guint log_frames;     /* Number of frames in the WAL after the latest commit. */
+  guint checkpoint_due; /* Value of log_frames at which the next checkpoint is due. */
+  /* Number of pages for which the database file has disk space, or 0 if unknown. */
+  gint64 pages_held;
+  gboolean is_tight; /* The disk is low on space. */
 } QfsConnection;
 
-/* Once per process, before SQLite is used: it keeps no count of all memory, for which every
- * allocation of every thread would take one lock. Opening does it; who uses SQLite earlier calls
- * it. Any thread. */
+/* Configures SQLite for this process. It disables memory statistics, which would make every
+ * allocation take a global lock, and installs the SIGBUS handler and system call wrappers.
+ * Opening a connection calls this function, and any code that uses SQLite earlier must call it
+ * first. It is thread-safe and acts only once. */
 void qfs_connection_configure(void);
 
-/* Opens the file and sets the connection up; looks at no table. Creates the file when asked to. */
+/* Opens and configures a connection to the database in `dir`, without reading any table. Creates
+ * the file if `create` is set. Returns NULL on failure. */
 QfsConnection *qfs_connection_open(const char *dir, gboolean is_writer, gboolean create,
                                    GError **error);
-/* Turns the file to write-ahead logging; a writer calls it once the schema is known to be ours. */
+/* Switches the database to WAL mode. A writer calls this once it knows that the database is a
+ * replica with the current schema, or is empty. */
 gboolean qfs_connection_start_log(QfsConnection *connection, GError **error);
-/* Rolls back what is open, finalizes, closes, gives the lock back. Accepts NULL and half-built
- * ones. */
+/* Rolls back any open transaction, closes and frees the connection, and releases the lock file.
+ * Accepts NULL and partly initialised connections. */
 void qfs_connection_close(QfsConnection *connection);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsConnection, qfs_connection_close)
 
-/* Error of the latest SQLite call, as "PATH: what: words". Always FALSE. */
+/* Sets `error` from the latest SQLite call, in the form "PATH: what: SQLite's message". Always
+ * returns FALSE. */
 gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError **error);
-/* "PATH: ..." with a code of the caller's choice. Always FALSE. */
+/* Sets `error` to `code`, with the formatted message prefixed by the database's path. Always
+ * returns FALSE. */
 gboolean qfs_connection_fail_with(QfsConnection *connection, QfsReplicaError code, GError **error,
                                   const char *format, ...) G_GNUC_PRINTF(4, 5);
-/* Q4, after a sync that failed: error "PATH: `what`". Always FALSE. */
+/* Marks the connection as unusable after a failed sync, and sets an I/O error with the message
+ * `what`. Always returns FALSE. */
 gboolean qfs_connection_give_up(QfsConnection *connection, GError **error, const char *what);
 
-/* SQLite's, of the database; as long as the connection is open. */
+/* Returns SQLite's file object for the database. It is valid while the connection is open. */
 sqlite3_file *qfs_connection_file(QfsConnection *connection);
-/* Bytes of a file beside the replica's, such as "replica.db-wal"; 0: there is none. */
+/* Returns the size in bytes of a file in the replica's directory, such as "replica.db-wal", or 0
+ * if the file does not exist. */
 guint64 qfs_connection_file_size(const QfsConnection *connection, const char *name);
 
-/* FALSE: Q4. */
+/* Returns FALSE and sets `error` if the connection can no longer be used, because a sync failed
+ * or the WAL index is lost or unwritable. */
 gboolean qfs_connection_is_usable(QfsConnection *connection, GError **error);
-/* The prepared statement, ready to be bound; NULL with `error` set. */
+/* Returns the prepared statement `id`, ready for binding. The connection owns it. Returns NULL
+ * on failure. */
 sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GError **error);
-/* One step. *out_row tells whether there is a row; when not, or on failure, the statement was
- * reset. */
+/* Steps the statement once and sets *out_row to whether it produced a row. If there is no row,
+ * or on failure, the statement is reset. */
 gboolean qfs_connection_step(QfsConnection *connection, sqlite3_stmt *statement, gboolean *out_row,
                              GError **error);
-/* Steps a statement that gives no rows to its end and resets it. */
+/* Runs a statement that returns no rows, and resets it. */
 gboolean qfs_connection_run(QfsConnection *connection, sqlite3_stmt *statement, GError **error);
-/* Prepares, runs and forgets: for what happens once. */
+/* Executes `sql` without caching the prepared statement. This is meant for statements that
+ * rarely run. */
 gboolean qfs_connection_exec(QfsConnection *connection, const char *sql, GError **error);
-/* The integer in the first column of the first row of `sql`. */
+/* Executes `sql` and returns the integer in the first column of its first row. */
 gboolean qfs_connection_number(QfsConnection *connection, const char *sql, gint64 *out_number,
                                GError **error);
 
-/* One snapshot over several statements. Within a transaction both do nothing; *out_opened, given to
- * the end, tells. */
+/* These two functions bracket a read transaction, so that several statements see the same state.
+ * Inside an existing transaction both do nothing. Pass the value of *out_opened to
+ * qfs_connection_end_read. */
 gboolean qfs_connection_begin_read(QfsConnection *connection, gboolean *out_opened, GError **error);
 void qfs_connection_end_read(QfsConnection *connection, gboolean opened);
 
+/* These functions implement begin, commit and rollback of QfsReplicaOps. */
 gboolean qfs_connection_begin(QfsConnection *connection, GError **error);
 gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GError **error);
 void qfs_connection_rollback(QfsConnection *connection);
-/* Asserts an open transaction; FALSE when it is broken. Every writing function begins with it ...
- */
+/* Asserts that a write transaction is open, and fails if an earlier call in it has failed. Every
+ * writing function calls this first. */
 gboolean qfs_connection_may_write(QfsConnection *connection, GError **error);
-/* ... and ends with this: remembers a failure. Returns `ok`. */
+/* Marks the transaction as failed if `ok` is FALSE, and returns `ok`. Every writing function
+ * passes its result through this. */
 gboolean qfs_connection_wrote(QfsConnection *connection, gboolean ok);
 
-/* checkpoint.c: see replica.h. */
+/* Checkpoints the WAL if that is due. With `everything`, always checkpoints and also truncates
+ * the WAL. Must be called outside a transaction. */
 gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everything, GError **error);
-/* Would a checkpoint of everything move something, or give space back? */
+/* Returns TRUE if a full checkpoint would copy frames or free disk space. */
 gboolean qfs_connection_has_log(const QfsConnection *connection);
-/* FALSE, with QFS_REPLICA_ERROR_CORRUPT: somebody has cut the log. One system call. */
+/* Fails with QFS_REPLICA_ERROR_CORRUPT if another program has truncated the WAL. Costs one
+ * system call. */
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error);
-/* In the place of SQLite's own ftruncate(2). */
+/* Replaces ftruncate(2) in SQLite's VFS, so that a checkpoint on a nearly full disk keeps its
+ * reserved space. */
 int qfs_connection_ftruncate(int fd, off_t length);
-/* the log is kept much shorter from now on */
+/* Sets whether the disk is low on space. While it is, the WAL is kept much shorter. */
 void qfs_connection_set_tight(QfsConnection *connection, gboolean is_tight);
-/* Counts the log's frames from here on. */
+/* Starts tracking the number of frames in the WAL after each commit. */
 void qfs_connection_watch_log(QfsConnection *connection);
-/* After a commit: the file gets space for what the log has, as long as there is some. */
+/* Preallocates space in the database file for the pages in the WAL, if the disk has enough.
+ * Called after each commit. */
 void qfs_connection_hold_space(QfsConnection *connection);
-/* Puts the log, and so every commit so far, on stable storage. */
+/* Puts the WAL, and thus every commit so far, on stable storage. */
 gboolean qfs_connection_sync_log(QfsConnection *connection, GError **error);
 
 static inline QfsConnection *qfs_connection(QfsReplica *replica) {
   return (QfsConnection *)replica;
 }
 
-/* A statement that is reset when it leaves scope (Q2). */
+/* A statement that g_autoptr resets when it goes out of scope, so that it cannot keep a read
+ * transaction open. */
 typedef sqlite3_stmt QfsCursor;
 static inline void qfs_cursor_reset(QfsCursor *cursor) {
   if (cursor != NULL)
@@ -216,14 +249,15 @@ static inline void qfs_cursor_reset(QfsCursor *cursor) {
 }
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsCursor, qfs_cursor_reset)
 
-/* Unsigned 64-bit numbers are stored as two's complement ... */
+/* Unsigned 64-bit numbers are normally stored as signed integers with the same bit pattern. */
 static inline int qfs_bind_u64(sqlite3_stmt *statement, int index, guint64 value) {
   return sqlite3_bind_int64(statement, index, (gint64)value);
 }
 static inline guint64 qfs_column_u64(sqlite3_stmt *statement, int column) {
   return (guint64)sqlite3_column_int64(statement, column);
 }
-/* ... or, where SQL has to order them, with the sign bit flipped: signed order is then theirs. */
+/* Unsigned numbers that SQL must sort are stored with the sign bit flipped, so that their signed
+ * order equals their unsigned order. */
 #define QFS_SIGN_BIT (G_GUINT64_CONSTANT(1) << 63)
 static inline int qfs_bind_ordered(sqlite3_stmt *statement, int index, guint64 value) {
   return qfs_bind_u64(statement, index, value ^ QFS_SIGN_BIT);
@@ -231,7 +265,8 @@ static inline int qfs_bind_ordered(sqlite3_stmt *statement, int index, guint64 v
 static inline guint64 qfs_column_ordered(sqlite3_stmt *statement, int column) {
   return qfs_column_u64(statement, column) ^ QFS_SIGN_BIT;
 }
-/* Bytes that stay alive and unchanged until the statement is reset or bound again. */
+/* Binds `bytes` as a blob without copying. The bytes must stay valid and unchanged until the
+ * statement is reset or rebound. */
 static inline void qfs_bind_bytes(sqlite3_stmt *statement, int index, GBytes *bytes) {
   gsize len = 0;
   gconstpointer data = bytes != NULL ? g_bytes_get_data(bytes, &len) : NULL;

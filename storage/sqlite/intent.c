@@ -1,9 +1,11 @@
-/* intent.c - intents of a SQLite replica: batches over several keys, decided and not yet applied.
+/* intent.c - stores intents, which are multi-key transactions that are decided but not yet fully
+ * applied.
  *
- * A row holds one record of a batch in the columns of `record`, with its position and the batch's
- * total, so that a row that went missing is found.
+ * Each row holds one record of a transaction, in the same columns as the table `record`. It also
+ * holds the record's position and the total number of records, so that a missing row is
+ * detected.
  *
- * One thread at a time, like the connection.
+ * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/intent.h"
 #include "storage/sqlite/row.h"

@@ -1,4 +1,9 @@
-/* intent.h - intents of a SQLite replica: see QfsReplicaOps for effects. Private to storage/. */
+/* intent.h - the intent operations of a SQLite replica. Private to storage/.
+ *
+ * The functions implement the corresponding members of QfsReplicaOps, which replica.h documents.
+ *
+ * Threading and errors: as in connection.h.
+ */
 #pragma once
 
 #include "storage/sqlite/connection.h"
@@ -10,6 +15,7 @@ gboolean qfs_intent_store_get(QfsReplica *replica, guint64 id, GPtrArray **out_r
                               GError **error);
 gboolean qfs_intent_store_remove(QfsReplica *replica, guint64 id, GError **error);
 gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **error);
+/* Deletes all intents as part of the open transaction. */
 gboolean qfs_intent_store_wipe(QfsConnection *connection, GError **error);
 
 G_END_DECLS

@@ -1,5 +1,6 @@
-/* label.c - see storage/label.h. "immutable" makes SQLite read the file alone, without its log and
- * its locks. */
+/* label.c - reads the label and the schema version of a database file (see storage/label.h). The
+ * URI parameter "immutable" makes SQLite read only the database file, ignoring its WAL and its
+ * locks. */
 #include "storage/label.h"
 
 #include "storage/files/plain_file.h"
@@ -10,7 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Instructions of SQLite's virtual machine: the file may be anybody's. */
+/* Maximum number of SQLite virtual machine instructions for reading a label. The limit is needed
+ * because the file is untrusted. */
 #define WORK_MAX 1000000
 
 static int give_up(void *data) {
@@ -55,9 +57,9 @@ gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *o
   return TRUE;
 }
 
-/* ---- the schema, by SQLite's file format (sqlite.org/fileformat2.html) ---- */
+/* ---- reading the schema version from the raw file (sqlite.org/fileformat2.html) ---- */
 
-#define HEAD_BYTES 100 /* of a database, at the beginning of its first page */
+#define HEAD_BYTES 100 /* Size of the database header at the start of the first page. */
 #define LOG_HEAD_BYTES 32
 #define FRAME_HEAD_BYTES 24
 
@@ -79,7 +81,8 @@ static guint schema_at(int fd, gint64 offset) {
   return is_ours ? number_at(head, 60) : 0;
 }
 
-/* In a log that was never moved into the file. */
+/* Searches the WAL for the database's first page and returns the schema version in it, or 0.
+ * This covers a database that was never checkpointed. */
 static guint schema_in_log(int fd) {
   guint8 log[LOG_HEAD_BYTES], frame[FRAME_HEAD_BYTES];
   guint schema = 0;

@@ -1,18 +1,24 @@
-/* meta.c - what a node knows about itself, in rows that people can read.
+/* meta.c - stores a node's metadata in human-readable rows.
  *
- *   meta            name, value: node, generation, promised_epoch, mark, settled, ceiling, numbers,
- *                   wiped, rested, woken; with a view also view_store, view_nodes, view_replicas,
- *                   view_epoch, view_former_nodes, view_tidy, view_void_below, view_passed (four
- *                   numbers for each start); checksum; and count_records, count_tombstones,
- *                   count_chunks, count_value_bytes, count_blocks, which are not summed
- *   view_node       a row for each node of the view that has anything to say
- *   view_unsettled  the sets of unsettled epochs, in order
+ * The table `meta` has one (name, value) row for each of these items:
+ * - The node's state: "node", "generation", "promised_epoch", "mark", "settled", "ceiling",
+ *   "numbers", "wiped", "rested" and "woken".
+ * - The view, if the node has one: "view_store", "view_nodes", "view_replicas", "view_epoch",
+ *   "view_former_nodes", "view_tidy", "view_void_below" and "view_passed" (four numbers for each
+ *   partial start).
+ * - The "checksum" of the state and the view.
+ * - Values that the checksum does not cover: "count_records", "count_tombstones",
+ *   "count_chunks", "count_value_bytes", "count_blocks" and "redo_salt".
  *
- * The checksum is XXH3 over a flat encoding of everything (encode() below), so a row that was lost,
- * added or changed is found at loading. The encoding that is in the file is kept in memory, and a
- * store writes only what differs: marks move often, the view hardly ever.
+ * The table view_node has a row for each node that is in the view or has nonzero state. The
+ * table view_unsettled lists, in order, the in-sync sets of the epochs whose writes are not all
+ * durable.
  *
- * One thread at a time, like the connection.
+ * The checksum is the XXH3 of a flat encoding of the metadata (see encode), so loading detects a
+ * missing, added or changed row. The connection caches the stored encoding and writes only the
+ * differences, because marks change often and the view rarely does.
+ *
+ * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/meta.h"
 
@@ -20,7 +26,7 @@
 
 #include <string.h>
 
-/* The numbers beside `node` and the view; each has a row of its name. */
+/* The 64-bit fields of QfsNodeMeta. Each is stored in a row that has the field's name. */
 #define SCALAR(field) {#field, offsetof(QfsNodeMeta, field)}
 static const struct {
   const char *name;
@@ -30,11 +36,12 @@ static const struct {
                SCALAR(wiped),      SCALAR(rested),         SCALAR(woken)};
 #define SCALAR_OF(meta, i) G_STRUCT_MEMBER(guint64, meta, scalars[i].offset)
 #define SCALAR_BYTES (G_N_ELEMENTS(scalars) * 8)
-/* Of view_passed: no number has more than 20 digits. */
+/* Maximum length of the row "view_passed". Each number has at most 20 digits and a separator. */
 #define PASSED_TEXT_MAX (QFS_PARTIAL_STARTS_MAX * 4 * 21)
 
 static guint8 *encode_view(guint8 *out, const QfsView *view) {
-  memcpy(out, view->store, strnlen(view->store, sizeof view->store)); /* zeros follow */
+  /* The rest of the field stays zero. */
+  memcpy(out, view->store, strnlen(view->store, sizeof view->store));
   out = qfs_put_u32(out + sizeof view->store, view->nodes);
   out = qfs_put_u32(out, view->replicas);
   out = qfs_put_u32(out, view->former_nodes);
@@ -62,7 +69,8 @@ static guint8 *encode_view(guint8 *out, const QfsView *view) {
   return out;
 }
 
-/* The scalars, the node, and the view if there is one. No field is longer than in memory. */
+/* Returns the flat encoding of the scalar fields, the node number and the view, if there is one.
+ * No field is longer than in memory, so sizeof *meta bytes suffice. */
 static GBytes *encode(const QfsNodeMeta *meta) {
   guint8 *bytes = g_malloc0(sizeof *meta), *out = bytes;
   for (guint i = 0; i < G_N_ELEMENTS(scalars); i++)
@@ -167,7 +175,7 @@ static gboolean store_view(QfsConnection *connection, const QfsView *view, GErro
   return TRUE;
 }
 
-/* A view that was there and no longer is. */
+/* Deletes all stored rows of the view. */
 static gboolean forget_view(QfsConnection *connection, GError **error) {
   return qfs_connection_exec(connection, "DELETE FROM meta WHERE name LIKE 'view\\_%' ESCAPE '\\'",
                              error) &&
@@ -212,7 +220,8 @@ gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **e
   return TRUE;
 }
 
-/* What is no such text does not match the checksum. */
+/* Parses the list of partial starts from the row "view_passed". Malformed text is detected later
+ * by the checksum. */
 static void take_passed(QfsView *view, const char *text) {
   if (text == NULL || text[0] == '\0')
     return;
@@ -227,7 +236,8 @@ static void take_passed(QfsView *view, const char *text) {
   view->n_partial_starts = n;
 }
 
-/* One row of the table meta into `meta`. Names that aren't known are left to whoever wrote them. */
+/* Copies one row of the table `meta` into the corresponding field. Rows with unknown names are
+ * ignored. */
 static void take_row(QfsNodeMeta *meta, guint64 *checksum, sqlite3_stmt *row) {
   const char *name = (const char *)sqlite3_column_text(row, 0);
   guint64 number = qfs_column_u64(row, 1);

@@ -1,7 +1,10 @@
-/* meta.h - the node's metadata and row counters in the tables meta, view_node, view_unsettled.
- * Private.
+/* meta.h - stores the node's metadata and row counters in the tables meta, view_node and
+ * view_unsettled. Private to storage/.
  *
- * Threading and errors: like the connection.
+ * A checksum protects the metadata, but not the counters or the salt. Functions that store
+ * require an open transaction.
+ *
+ * Threading and errors: as in connection.h.
  */
 #pragma once
 
@@ -9,16 +12,18 @@
 
 G_BEGIN_DECLS
 
+/* These functions implement meta_load and meta_store of QfsReplicaOps. */
 gboolean qfs_meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **error);
 gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **error);
 
-/* Into connection->counters and committed_counters, at opening. */
+/* Reads the stored row counters into *out_counters. A missing counter is 0. */
 gboolean qfs_meta_load_counters(QfsConnection *connection, QfsCounters *out_counters,
                                 GError **error);
-/* Those of the transaction, as part of it; writes nothing when none changed. */
+/* Stores the row counters that the open transaction has changed, as part of that transaction. */
 gboolean qfs_meta_store_counters(QfsConnection *connection, GError **error);
 
-/* Salt of the redo log (redo.h R1); 0: there was none yet. */
+/* These functions load and store the salt, which seeds the checksums of the redo log (redo.h).
+ * The loaded salt is 0 if none has been stored yet. */
 gboolean qfs_meta_load_salt(QfsConnection *connection, guint64 *out_salt, GError **error);
 gboolean qfs_meta_store_salt(QfsConnection *connection, guint64 salt, GError **error);
 

@@ -1,8 +1,10 @@
-/* quarantine.c - see quarantine.h. One thread at a time per directory.
+/* quarantine.c - renames the files of a corrupt replica and installs an empty replica. Only one
+ * thread at a time may work on a directory.
  *
- * The order makes every interruption harmless: the new replica is complete and on stable storage
- * before the old files move; between the two renames there is no replica.db, and the next opening
- * ends what was begun. The log goes first: without its file nobody takes it for another one's.
+ * The order of the steps makes any interruption harmless. The new replica is complete and on
+ * stable storage before the old files are renamed. Between the two renames there is no
+ * replica.db, and the next opening finishes the job. The logs are renamed before the database,
+ * so that they cannot be mistaken for the logs of the new database.
  */
 #include "storage/sqlite/quarantine.h"
 
@@ -19,8 +21,8 @@
 #include <unistd.h>
 
 static const char *const suffixes[] = {"-wal", "-shm", "-journal", "-redo", "-data", ""};
-/* Names that are tried where something stands that can't be replaced, such as a directory with
- * files. */
+/* Maximum number of alternative names to try when a name is occupied by something that cannot be
+ * replaced, such as a non-empty directory. */
 #define NAMES_MAX 100
 #define REASON_MAX 1024
 
@@ -36,7 +38,8 @@ static char *new_dir(const char *dir) {
   return g_build_filename(dir, "replica.new", NULL);
 }
 
-/* By its descriptor: a link in its place may lead to another node's files. */
+/* Removes the directory replica.new and its files. The files are unlinked through a descriptor,
+ * because a symbolic link in place of the directory could lead to another node's files. */
 static void remove_new(const char *dir) {
   g_autofree char *fresh = new_dir(dir);
   const int fd = open(fresh, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -51,7 +54,7 @@ static void remove_new(const char *dir) {
   g_remove(fresh);
 }
 
-/* ---- what stands in a file's place ---- */
+/* ---- directory entries that are not regular files ---- */
 
 static gboolean is_in_the_way(int code) {
   return code == EISDIR || code == ENOTDIR || code == ENOTEMPTY || code == EEXIST;
@@ -97,7 +100,8 @@ static gboolean make_new(const char *dir, const QfsNodeMeta *meta, GError **erro
   QfsNodeMeta empty = *meta;
   empty.mark = empty.settled = 0;
   remove_new(dir);
-  if (!qfs_replica_clear_place(dir, "replica.new", error)) /* somebody put more there */
+  /* The directory still exists if another program put files into it. */
+  if (!qfs_replica_clear_place(dir, "replica.new", error))
     return FALSE;
   g_autoptr(QfsReplica) replica = qfs_sqlite_replica_open(fresh, meta->node, TRUE, FALSE, error);
   if (replica == NULL)
@@ -124,7 +128,7 @@ void qfs_replica_end_quarantine(const char *dir) {
     return;
   if (g_file_test(live, G_FILE_TEST_EXISTS) || !g_file_test(fresh, G_FILE_TEST_IS_DIR) ||
       g_file_test(fresh, G_FILE_TEST_IS_SYMLINK))
-    remove_new(dir); /* the old one had not moved */
+    remove_new(dir); /* The old replica was not renamed yet, or the new one is invalid. */
   else
     put_new_in_place(dir);
 }
@@ -132,7 +136,8 @@ void qfs_replica_end_quarantine(const char *dir) {
 static void write_reason(const char *dir, const char *reason) {
   g_autofree char *path = quarantine_path(dir, ".txt");
   g_autofree char *line = g_strdup_printf("%s\n", reason);
-  g_file_set_contents(path, line, -1, NULL); /* only for people: it may fail */
+  /* The reason is only informational, so a failure is ignored. */
+  g_file_set_contents(path, line, -1, NULL);
 }
 
 gboolean qfs_replica_has_quarantine(const char *dir) {
@@ -150,7 +155,8 @@ char *qfs_replica_quarantine_reason(const char *dir) {
   return reason != NULL && *reason != '\0' ? g_utf8_make_valid(reason, -1) : g_strdup("damaged");
 }
 
-/* Number 1 is the newest and has none in its names. */
+/* Returns the path of a file of the quarantined replica `number`. Number 1 is the newest, and
+ * its file names contain no number. */
 static char *numbered_path(const char *dir, guint number, const char *suffix) {
   g_autofree char *numbered = g_strdup_printf(".%u%s", number, suffix);
   return quarantine_path(dir, number > 1 ? numbered : suffix);
@@ -185,7 +191,8 @@ static gboolean rename_newest(const char *dir, guint number, const char *suffix)
   return g_rename(from, to) == 0 || errno == ENOENT;
 }
 
-/* The file itself goes last: where this is cut off, the next time goes on with the same number. */
+/* Renames the newest quarantined replica to the first unused number. The database file is
+ * renamed last, so that an interrupted attempt resumes with the same number. */
 static gboolean keep_newest(const char *dir, GError **error) {
   guint number = 2;
   while (number < NAMES_MAX && !is_free(dir, number))
@@ -200,7 +207,8 @@ static gboolean keep_newest(const char *dir, GError **error) {
   return done;
 }
 
-/* What lies aside may be the last to have its data: an emptier one must not take its place. */
+/* Returns TRUE if the newest quarantined replica has more records than the current replica. It
+ * may hold the last copy of its data, so an emptier replica must not overwrite it. */
 static gboolean newest_holds_more(const char *dir) {
   QfsReplicaLabel quarantine = {0}, live = {0};
   if (!qfs_replica_label(dir, "replica.damaged", &quarantine))
@@ -209,7 +217,8 @@ static gboolean newest_holds_more(const char *dir) {
   return quarantine.records > live.records;
 }
 
-/* Files that SQLite reaches by another layer than the system's can't be renamed: they go. */
+/* Renames one file of the replica to its quarantine name. A file that exists only in a custom
+ * SQLite VFS cannot be renamed and is deleted instead. */
 static gboolean move_away(const char *dir, const char *suffix, GError **error) {
   g_autofree char *from = live_path(dir, suffix);
   g_autofree char *to = quarantine_path(dir, suffix);
@@ -233,7 +242,8 @@ gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNo
     return FALSE;
   }
   if (g_file_test(live, G_FILE_TEST_EXISTS)) {
-    /* What lies aside without a file is of this one: setting it aside was cut off. */
+    /* Quarantined logs without a database file belong to the current replica, whose quarantine
+     * was interrupted. They are therefore kept. */
     if (g_file_test(quarantine, G_FILE_TEST_EXISTS)) {
       if (!newest_holds_more(dir))
         discard(dir, 1);

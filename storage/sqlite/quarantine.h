@@ -1,15 +1,20 @@
-/* quarantine.h - a replica that can't be used is quarantined: kept under another name beside the
- * new one, for whoever wants to look into it. An earlier one is given up for it, unless that holds
- * more.
+/* quarantine.h - renames an unusable replica, so that it can be inspected while a new one takes
+ * its place.
  *
- *   replica.damaged, -wal, -shm   the files; sqlite3 opens them. With a number behind: what stands
- *                                 there can't be replaced
- *   replica.damaged.txt           why, in one line
- *   replica.damaged.2, -wal, ...  an earlier one that holds more records than the one that came
- *                                 after it; .3, ...
- *   replica.new/replica.db        the replica that is about to take its place
+ * A previously quarantined replica is deleted, unless it holds more records than the one that is
+ * now quarantined. The files are:
  *
- * Threading: no connection to the replica may be open in this process.
+ * - replica.damaged, with -wal, -shm and the other suffixes, is the quarantined replica. The
+ *   sqlite3 shell can open it. A number is appended to a name that is occupied by something that
+ *   cannot be replaced.
+ * - replica.damaged.txt gives the reason in one line.
+ * - replica.damaged.2, .3 and so on are earlier replicas that held more records than their
+ *   successors.
+ * - replica.new/replica.db is the new replica before it is moved into place.
+ *
+ * Threading: this process must not have a connection to the replica open while it is
+ * quarantined.
+ * Errors: functions with a GError parameter report errors in QFS_REPLICA_ERROR.
  */
 #pragma once
 
@@ -17,22 +22,25 @@
 
 G_BEGIN_DECLS
 
-/* Moves the files away. With `meta` a new, empty replica that remembers it takes their place, all
- * or nothing: what the node promised its coordinator must outlive its data. Without: there is none
- * afterwards. */
+/* Quarantines the replica in `dir`. If `meta` is not NULL, a new, empty replica with that
+ * metadata takes its place atomically, because the node's promises to the coordinator must
+ * outlive its data. If `meta` is NULL, the directory is left without a replica. */
 gboolean qfs_replica_quarantine(const char *dir, const char *reason, const QfsNodeMeta *meta,
                                 GError **error);
-/* Ends what a set-aside that was interrupted left; at opening. */
+/* Completes or undoes a quarantine that was interrupted. Called when a replica is opened. */
 void qfs_replica_end_quarantine(const char *dir);
-/* FALSE: a directory, a link, a pipe or a device stands in the place of one of the replica's files.
- * Opening it might do anything; FOREIGN. */
+/* Fails with QFS_REPLICA_ERROR_FOREIGN if a directory, symbolic link, FIFO or device has the
+ * name of one of the replica's files. Opening such an entry could have arbitrary effects. */
 gboolean qfs_replica_has_plain_files(const char *dir, GError **error);
-/* Renames such a thing, so that a file can be made there. */
+/* Renames the entry `name` in `dir` to NAME.damaged if it is not a regular file, so that a file
+ * can be created in its place. */
 gboolean qfs_replica_clear_place(const char *dir, const char *name, GError **error);
+/* Returns TRUE if `dir` contains a quarantined replica. */
 gboolean qfs_replica_has_quarantine(const char *dir);
-/* Why what lies aside was quarantined, newly allocated; NULL: nothing does. */
+/* Returns the reason why the replica in `dir` was quarantined, or NULL if there is no
+ * quarantined replica. The caller frees the result. */
 char *qfs_replica_quarantine_reason(const char *dir);
-/* Deletes all that lies aside. TRUE: there was some. */
+/* Deletes all quarantined replicas in `dir`. Returns TRUE if there were any. */
 gboolean qfs_replica_discard_quarantine(const char *dir);
 
 G_END_DECLS

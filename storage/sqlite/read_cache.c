@@ -1,4 +1,4 @@
-/* read_cache.c - see read_cache.h: a table in which the key alone says where its record is. */
+/* read_cache.c - a direct-mapped cache of records, in which the hash of a key selects its slot. */
 #include "storage/sqlite/read_cache.h"
 
 #include "storage/broken.h"

@@ -1,15 +1,18 @@
-/* read_cache.h - records that a read connection read lately, for as long as nothing is committed to
- * its file.
+/* read_cache.h - caches the records that a read connection has recently read, until the next
+ * commit to the database.
  *
- * Most of a read is SQLite's way to the row and the sums over it. Whether there was a commit since,
- * SQLite learns from the header of the log's index, which all connections share; so does this.
+ * Most of the cost of a read is SQLite's search for the row and the verification of its
+ * checksums. The cache detects commits as SQLite does, from the header of the WAL index, which
+ * all connections share.
  *
  * Invariants
- *  K1. What is found is what a transaction that begins to read now would find, verified when it was
- *      read.
- *  K2. Bounded: a record takes the place of another one, and long ones are not kept.
+ *  K1. A cache hit returns what a read transaction that starts now would return. The record was
+ *      verified when it was read.
+ *  K2. The cache has a fixed size. A new record replaces the one in its slot, and large records
+ *      are not cached.
  *
- * Threading: the connection's.
+ * Threading: only the thread that uses the connection may use its cache. The functions cannot
+ * fail.
  */
 #pragma once
 
@@ -21,20 +24,25 @@ G_BEGIN_DECLS
 
 typedef struct QfsReadCache QfsReadCache;
 
-/* No row lies between these keys, by qfs_key_order. NULL: there is none on that side at all. */
+/* A range that contains no row, between two keys in the order of qfs_key_order. A NULL bound
+ * means that there is no row at all on that side. */
 typedef struct {
   char *below, *above;
 } QfsGap;
 void qfs_gap_clear(QfsGap *gap);
+/* Returns TRUE if `key` lies strictly between the bounds of the gap. */
 gboolean qfs_gap_has(const QfsGap *gap, const char *key);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsGap, qfs_gap_clear)
 
-QfsReadCache *qfs_read_cache_new(sqlite3_file *file); /* of the database; must not outlive it */
-void qfs_read_cache_free(QfsReadCache *read_cache);   /* accepts NULL */
-/* TRUE: *out_record is a new reference, or NULL if the key has no row. FALSE: it is to be read.
- * Outside of transactions only. */
+/* Creates a cache for the database `file`. The cache must not outlive the file. */
+QfsReadCache *qfs_read_cache_new(sqlite3_file *file);
+void qfs_read_cache_free(QfsReadCache *read_cache); /* Accepts NULL. */
+/* Looks up `key` and returns FALSE on a cache miss. On a hit, *out_record is a new reference, or
+ * NULL if the key is known to have no row. Must be called outside a transaction. */
 gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecord **out_record);
-/* What was read since the last find: a record, or the gap where a key has no row. */
+/* These functions cache the result of a read that followed the last qfs_read_cache_find. The
+ * result is either a record or the gap around a key that has no row. The caller keeps ownership
+ * of its argument. */
 void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
 void qfs_read_cache_note_gap(QfsReadCache *read_cache, const QfsGap *gap);
 

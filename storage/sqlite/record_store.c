@@ -1,11 +1,13 @@
-/* record_store.c - records of a SQLite replica: the last-writer rule, scans and listings.
+/* record_store.c - the records of a SQLite replica: the last-writer-wins rule, scans and
+ * listings.
  *
- * The rule (S1): what is stored is compared with what comes, in C and as unsigned. Timestamps
- * decide nearly always, so only the head of the stored row is read, and its sum verified: a
- * timestamp that rotted must not turn a newer version away. Equal timestamps read the whole row.
- * Of a row that this connection stored lately the head is known (version_cache.h).
+ * A new record is compared with the stored one in C, because timestamps are unsigned. The
+ * timestamps nearly always decide, so only the stored row's head (everything but its data) is
+ * read. The head's checksum is verified, so that a corrupt timestamp cannot cause a newer
+ * version to be rejected. If the timestamps are equal, the whole row is read. The heads of rows
+ * that this connection stored recently are cached (version_cache.h).
  *
- * One thread at a time, like the connection.
+ * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/record_store.h"
 #include "storage/broken.h"
@@ -13,10 +15,11 @@
 
 #include <string.h>
 
-/* A scan stops after about this much. */
+/* Approximate maximum size of the records that one scan returns. */
 #define SCAN_BYTES (1024 * 1024)
 
-/* The stored row of `key` in `shape` (whole or head); *out_record NULL when there is none. */
+/* Reads the row of `key`, with or without its data according to `shape`. Sets *out_record to
+ * NULL if there is no row. */
 static gboolean read_row(QfsConnection *connection, const char *key, QfsRowShape shape,
                          QfsRecord **out_record, GError **error) {
   gboolean row;
@@ -43,7 +46,8 @@ static gboolean read_row(QfsConnection *connection, const char *key, QfsRowShape
 gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                               GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  /* Within a transaction its snapshot counts. */
+  /* Inside a transaction the cache is bypassed, because reads must see the transaction's own
+   * state. */
   QfsReadCache *read_cache = sqlite3_get_autocommit(connection->db) ? connection->read_cache : NULL;
 
   if (read_cache != NULL && qfs_read_cache_find(read_cache, key, out_record))
@@ -59,7 +63,8 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
   return TRUE;
 }
 
-/* Counts a row in (+1) or out (-1). A count that rot made wrong stays at 0. */
+/* Adds a row to the counters (change = +1) or subtracts it (change = -1). A counter that
+ * corruption has made too low stops at 0. */
 static void count_row(QfsConnection *connection, const char *key, QfsCounted row, int change) {
   if (row.kind != QFS_KIND_TOMBSTONE && qfs_key_is_past(key))
     return;
@@ -93,8 +98,9 @@ static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord
   return qfs_connection_run(connection, statement, error);
 }
 
-/* Stores `record` whatever is there: `old`. SQLite gives a page free when rows are removed from it,
- * not when they become shorter. So a tombstone does not take the place of the value, but one beside
+/* Stores `record` unconditionally in place of the row that `old` describes. SQLite frees a page
+ * when rows are removed from it, but not when they shrink. A tombstone therefore does not
+ * overwrite the value in place. The old row is deleted, and the tombstone is inserted among
  * other new rows. */
 static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsCounted old,
                         GError **error) {
@@ -118,7 +124,7 @@ static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsC
   return TRUE;
 }
 
-/* Of the row of `key`, without a look at its sum. */
+/* Reads the kind and value size of the key's row, without verifying its checksum. */
 static gboolean stored_count(QfsConnection *connection, const char *key, QfsCounted *out_stored,
                              GError **error) {
   const QfsHead *known = qfs_version_cache_find(connection->versions, key);
@@ -148,7 +154,8 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
   return TRUE;
 }
 
-/* Repair overwrites rows that are corrupt, so the old row is not verified. */
+/* Stores `record` without verifying the old row, because repair uses this function to overwrite
+ * corrupt rows. */
 static gboolean apply_by_force(QfsConnection *connection, const QfsRecord *record,
                                QfsApplyResult *out_result, GError **error) {
   QfsCounted old;
@@ -160,7 +167,8 @@ static gboolean apply_by_force(QfsConnection *connection, const QfsRecord *recor
   return TRUE;
 }
 
-/* What decides by the rule, and what is counted, of the row that is stored. */
+/* Returns the timestamp, kind and value size of the key's row, from the version cache if
+ * possible. */
 static gboolean stored_head(QfsConnection *connection, const char *key, guint64 *out_timestamp,
                             QfsCounted *out_stored, GError **error) {
   const QfsHead *known = qfs_version_cache_find(connection->versions, key);
@@ -192,7 +200,8 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
   if (!stored_head(connection, record->key, &timestamp, &stored, error))
     return FALSE;
   if (stored.kind >= 0 && timestamp == record->timestamp && connection->versions != NULL) {
-    /* a repair, perhaps of what was written: the row itself counts */
+    /* An equal timestamp may be a repair of the cached version, so bypass the cache and read the
+     * row itself. */
     qfs_version_cache_forget(connection->versions, record->key);
     if (!stored_head(connection, record->key, &timestamp, &stored, error))
       return FALSE;
@@ -206,13 +215,13 @@ gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
   g_autoptr(QfsRecord) whole = NULL;
   if (!read_row(connection, record->key, QFS_ROW_WHOLE, &whole, error))
     return FALSE;
-  if (whole == NULL) /* it was there a moment ago */
+  if (whole == NULL) /* The row was just found, so the index must be corrupt. */
     return qfs_row_astray(connection, "keys", error);
   *out_verdict = qfs_record_store_compare(record, whole);
   return TRUE;
 }
 
-/* Of the very version that is stored the seq may rise. */
+/* A version that is already stored is written again only to raise its sequence number. */
 QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *stored) {
   const int order = qfs_record_compare(record, stored);
   return (QfsVerdict){order > 0    ? QFS_APPLY_APPLIED
@@ -271,18 +280,22 @@ gboolean qfs_record_store_remove(QfsReplica *replica, const char *key, GError **
   return qfs_connection_wrote(connection, remove_row(connection, key, error));
 }
 
-/* A page of records that is being collected. */
+/* The state of a scan or listing while it collects one page of records. */
 typedef struct {
   GPtrArray *out;
-  gsize end; /* of `out` when it is full */
+  gsize end; /* Length of `out` at which the page is full. */
   gssize bytes_left;
-  const char *dir;  /* a listing's directory; NULL: a scan */
-  gboolean whole;   /* a listing with the data */
-  guint64 last_seq; /* the place after which the next record must be ... */
-  const char *last; /* ... with the key of a scan (NULL: after last_seq), the name of a listing */
+  const char *dir;  /* The directory that is being listed, or NULL for a scan. */
+  gboolean whole;   /* The listing includes the data of each record. */
+  guint64 last_seq; /* In a scan, the sequence number of the previous record. */
+  /* The previous key of a scan, or the previous name of a listing. In a scan, NULL means that
+   * the next record's sequence number must exceed last_seq. */
+  const char *last;
 } Page;
 
-/* Is the record where the index says it is? Otherwise paging might go round for ever. */
+/* Advances the page's position to `record`, and returns FALSE if the record does not follow the
+ * previous position. This detects a corrupt index, which could make the caller's paging loop
+ * forever. */
 static gboolean is_next(Page *page, const QfsRecord *record) {
   gsize dir_len;
   const char *name;
@@ -302,8 +315,8 @@ static gboolean is_next(Page *page, const QfsRecord *record) {
   return is_child && is_above;
 }
 
-/* Appends rows to the page until they end (*out_more FALSE) or it is full while another row follows
- * (*out_more TRUE). Resets the statement. */
+/* Appends the statement's rows to the page until the rows end or the page is full. Sets
+ * *out_more if another row follows. Resets the statement. */
 static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page *page,
                         gboolean *out_more, GError **error) {
   g_autoptr(QfsCursor) cursor = statement;
@@ -328,8 +341,9 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page
   }
 }
 
-/* The rest of after_seq, then what is above it: SQLite finds the place in the index for an equality
- * and one inequality, not for an inequality of pairs with an expression among them. */
+/* Scans in two steps: first the remaining rows whose sequence number equals after_seq, then the
+ * rows above it. SQLite can seek in the index for an equality plus one inequality, but not for a
+ * comparison of pairs that contains an expression. */
 static gboolean scan_rows(QfsConnection *connection, gboolean tombstones, Page *page,
                           gboolean *out_more, GError **error) {
   guint64 after_seq = page->last_seq;
@@ -367,7 +381,7 @@ static gboolean scan(QfsReplica *replica, gboolean tombstones, guint64 after_seq
                .last = after_key};
   gboolean opened, more = FALSE;
 
-  if (after_seq > G_MAXINT64) { /* nothing can be above it */
+  if (after_seq > G_MAXINT64) { /* No stored sequence number exceeds G_MAXINT64. */
     *out_more = FALSE;
     return TRUE;
   }
@@ -402,7 +416,7 @@ gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char 
                .bytes_left = whole ? SCAN_BYTES : G_MAXSSIZE,
                .dir = dir,
                .whole = whole,
-               /* Names are not empty but for the root's, which is so left out. */
+               /* Only the root has an empty name, so starting after "" omits the root. */
                .last = after != NULL ? after : ""};
   gboolean more = FALSE;
   sqlite3_stmt *statement = qfs_connection_statement(
@@ -420,7 +434,8 @@ gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char 
   return ok;
 }
 
-/* The heads of all rows of a statement that is bound; resets it. */
+/* Appends all rows of a bound statement to `out` as records without their data. Resets the
+ * statement. */
 static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement, GPtrArray *out,
                               GError **error) {
   g_autoptr(QfsCursor) cursor = statement;

@@ -1,4 +1,9 @@
-/* record_store.h - records of a SQLite replica: see QfsReplicaOps for effects. Private to storage/.
+/* record_store.h - the record operations of a SQLite replica. Private to storage/.
+ *
+ * A function without a comment implements the corresponding member of QfsReplicaOps, which
+ * replica.h documents.
+ *
+ * Threading and errors: as in connection.h.
  */
 #pragma once
 
@@ -11,22 +16,25 @@ gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **
 gboolean qfs_record_store_apply(QfsReplica *replica, const QfsRecord *record, gboolean force,
                                 QfsApplyResult *out_result, GError **error);
 
-/* What the counters say of a row. */
+/* The properties of a row that determine its contribution to the replica's counters. */
 typedef struct {
-  int kind;            /* < 0: there is none */
-  guint64 value_bytes; /* qfs_record_value_bytes */
+  int kind;            /* The row's QfsKind, or a negative value if there is no row. */
+  guint64 value_bytes; /* Result of qfs_record_value_bytes for the row. */
 } QfsCounted;
 
-/* What the last-writer rule says of a record beside what is stored of its key. */
+/* The outcome of the last-writer-wins comparison between a new record and the stored row of its
+ * key. */
 typedef struct {
   QfsApplyResult result;
-  gboolean stores;   /* it takes the row */
-  QfsCounted stored; /* what is there */
+  gboolean stores;   /* The new record must be written to the row. */
+  QfsCounted stored; /* Describes the row that is currently stored. */
 } QfsVerdict;
+/* Compares `record` with the stored row of its key, without changing the database. */
 gboolean qfs_record_store_judge(QfsReplica *replica, const QfsRecord *record,
                                 QfsVerdict *out_verdict, GError **error);
+/* Compares `record` with the version `stored`, which must not be NULL. */
 QfsVerdict qfs_record_store_compare(const QfsRecord *record, const QfsRecord *stored);
-/* Of what is stored, without a look at its sum. */
+/* Reads the kind and value size of the key's row, without verifying its checksum. */
 gboolean qfs_record_store_counted(QfsReplica *replica, const char *key, QfsCounted *out_stored,
                                   GError **error);
 static inline QfsCounted qfs_record_counted(const QfsRecord *record) {
@@ -45,6 +53,7 @@ gboolean qfs_record_store_numbered(QfsReplica *replica, guint64 number, GPtrArra
                                    GError **error);
 gboolean qfs_record_store_object_records(QfsReplica *replica, QfsObjectId object, GPtrArray *out,
                                          GError **error);
+/* Deletes all records as part of the open transaction. */
 gboolean qfs_record_store_wipe(QfsConnection *connection, GError **error);
 
 G_END_DECLS

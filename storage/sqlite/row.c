@@ -1,9 +1,10 @@
-/* row.c - records to and from the columns of a statement, with their sums.
+/* row.c - converts between records and the columns of a SQL statement, and computes and verifies
+ * their checksums.
  *
- * Whatever is read has been verified: the head's sum always, the record's sum when the tail was
- * read. Kinds and types that can't be are taken as they come, and found by the sum.
+ * The head checksum is always verified, and the full checksum whenever the tail was read.
+ * Columns are read without checking their types, since the checksums detect invalid values.
  *
- * One thread at a time, like the connection.
+ * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/row.h"
 
@@ -13,7 +14,7 @@
 
 #include <string.h>
 
-/* Positions in HEAD. */
+/* Column positions, in the order of the macro HEAD in statements.c. */
 enum {
   COLUMN_DIR,
   COLUMN_NAME,
@@ -56,7 +57,7 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
   const QfsAttr *attr = &record->attr;
   guint64 checksum = qfs_record_checksum(record);
 
-  g_assert(record->seq <= G_MAXINT64); /* SQL orders it */
+  g_assert(record->seq <= G_MAXINT64); /* SQL sorts the sequence number as a signed integer. */
   qfs_row_bind_key(statement, first, record->key);
   qfs_bind_u64(statement, first + COLUMN_TIMESTAMP, record->timestamp);
   qfs_bind_u64(statement, first + COLUMN_SEQ, record->seq);
@@ -94,7 +95,8 @@ sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key
   return qfs_connection_step(connection, cursor, out_row, error) ? g_steal_pointer(&cursor) : NULL;
 }
 
-/* A record with the key of the row; "" when there is none in it. */
+/* Creates an empty record with the key of the current row, or with the key "" if a key column is
+ * NULL. */
 static QfsRecord *read_key(sqlite3_stmt *row) {
   const char *dir = (const char *)sqlite3_column_text(row, COLUMN_DIR);
   const char *name = (const char *)sqlite3_column_text(row, COLUMN_NAME);

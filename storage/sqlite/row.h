@@ -1,6 +1,9 @@
-/* row.h - records to and from the columns of a statement. Private to storage/.
+/* row.h - converts between records and the columns of a SQL statement. Private to storage/.
  *
- * Positions follow the macro HEAD of statements.c. Threading: like the connection.
+ * The column positions follow the macro HEAD in statements.c. Every record that is read has its
+ * checksums verified.
+ *
+ * Threading and errors: as in connection.h.
  */
 #pragma once
 
@@ -8,42 +11,45 @@
 
 G_BEGIN_DECLS
 
-/* What a row carries of the tail. */
+/* Says whether a result row includes the record's tail, which is stored in the column `data`. */
 typedef enum {
-  QFS_ROW_WHOLE,  /* column `data` */
-  QFS_ROW_LISTED, /* column `data` only for symlinks and links, NULL for others */
-  QFS_ROW_HEAD,   /* no such column */
+  QFS_ROW_WHOLE,  /* The row includes the tail. */
+  QFS_ROW_LISTED, /* The row includes the tail only for symlinks and hard links. */
+  QFS_ROW_HEAD,   /* The row has no `data` column. */
 } QfsRowShape;
 
-/* Column `kind`: the kind, and the number of names above it. */
+/* The column `kind` holds the QfsKind in its low 8 bits and the link count in the bits above. */
 #define QFS_ROW_KIND(column) ((QfsKind)((column) & 255))
 #define QFS_ROW_NLINK(column) ((guint32)((column) >> 8))
 
 #define QFS_ROW_HEAD_COLUMNS 24
-/* Columns of a whole row; what a statement selects beside it comes after. */
+/* Number of columns of a whole record. Any other columns of a statement come after these. */
 #define QFS_ROW_COLUMNS (QFS_ROW_HEAD_COLUMNS + 1)
 
-/* Binds ?first = directory and ?first+1 = name of `key`, which must live until the statement is
- * reset. */
+/* Binds the directory of `key` to parameter `first` and its name to the next parameter. The key
+ * must stay valid until the statement is reset. */
 void qfs_row_bind_key(sqlite3_stmt *statement, int first, const char *key);
-/* The statement `id`, at the row of `key` if *out_row; to be reset (QfsCursor). NULL: failed. */
+/* Runs statement `id` for `key`, and sets *out_row if it found a row. Returns the statement,
+ * which the caller must reset (QfsCursor), or NULL on failure. */
 sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key, gboolean *out_row,
                            GError **error);
-/* Binds the columns of a whole row from ?first on, sums included; `record` must live until the
- * reset. */
+/* Binds all columns of `record`, including its checksums, starting at parameter `first`. The
+ * record must stay valid until the statement is reset. */
 void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record);
 
-/* The record in the current row, its sums verified (S4); NULL with BAD_ROW. Without a tail in the
- * row, the record's is empty. */
+/* Returns the record in the current row after verifying its checksums. Returns NULL with
+ * QFS_REPLICA_ERROR_BAD_ROW if the row is corrupt. If the row does not include the tail, the
+ * record's tail is empty. */
 QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShape shape,
                         GError **error);
 
-/* The row is intact and not the one that was asked for: "PATH: the index of WHAT leads astray".
- * FALSE. */
+/* Sets QFS_REPLICA_ERROR_CORRUPT because an index led to an intact row other than the requested
+ * one. `what` names the index in the message. Always returns FALSE. */
 gboolean qfs_row_astray(QfsConnection *connection, const char *what, GError **error);
 
-/* FALSE, with CORRUPT: the index is damaged at or beside `key` (schema.c). Else *out_gap (may be
- * NULL) has the keys on both sides. */
+/* Verifies that the index entries on both sides of `key` match their rows, and fails with
+ * QFS_REPLICA_ERROR_CORRUPT if they do not. On success, *out_gap (may be NULL) receives copies
+ * of the two neighbouring keys. */
 gboolean qfs_row_check_index(QfsConnection *connection, const char *key, QfsGap *out_gap,
                              GError **error);
 

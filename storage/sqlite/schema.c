@@ -1,46 +1,49 @@
-/* schema.c - the tables of a replica, readable with the sqlite3 shell.
+/* schema.c - the tables of a replica, which the sqlite3 shell can read.
  *
- * A replica is one SQLite file, replica.db, with its log (replica.db-wal) and the log's index
- * (replica.db-shm) beside it, and the bytes of long values in replica.db-data (chunk_file.h). Its
- * header carries QFS_SCHEMA_APPLICATION_ID, and the version of the schema as user_version; a file
- * with another id, or of another version, is refused and not changed.
+ * A replica is one SQLite database, replica.db, with its WAL (replica.db-wal) and WAL index
+ * (replica.db-shm). The data of large values is in replica.db-data (chunk_file.h). The database
+ * header holds QFS_SCHEMA_APPLICATION_ID, and the schema version as user_version. A file with
+ * another id or version is refused and left unchanged.
  *
  *   sqlite3 replica.db "select dir, name, data from record where name = 'colour'"
  *   sqlite3 replica.db "select * from keys"
  *
- * Numbers. SQLite's integers are signed, ours are unsigned 64-bit. Most are stored as two's
- * complement: what is below 2^63, as every timestamp that the clock issues, prints as it is, and
- * printf('%u', x) prints all of them. SQL never compares them; that is done in C. The exception is
- * the table `chunk`, whose object id and version have their sign bit flipped, so that SQL's signed
- * order is the unsigned one and "the greatest version up to V" is one descent of the tree. The view
- * `chunks` prints them plainly.
+ * SQLite's integers are signed, whereas quorumfs uses unsigned 64-bit numbers. Most are stored
+ * with the same bit pattern and are compared only in C. Values below 2^63, including every
+ * timestamp that the clock issues, print correctly, and printf('%u', x) prints all values. The
+ * table `chunk` is the exception. Its object id and version are stored with the sign bit
+ * flipped, so that SQL's order is the unsigned order and finding the greatest version up to V
+ * takes one descent of the tree. The view `chunks` shows the original values.
  *
- * Keys are TEXT without conversion: any bytes but NUL, compared by memcmp (collation BINARY).
+ * Keys are stored as TEXT without conversion. They may contain any byte except NUL, and are
+ * compared by memcmp (collation BINARY).
  *
- * Columns stand in the order of their use: `data` is last, so that reading what is before it never
- * touches the overflow pages that hold a long value. That is what listings read. So a row has two
- * sums: `head_checksum` covers every column before `data`, with `checksum` among them, and
- * `checksum` covers the record with its data (checksum.c).
+ * The column `data` comes last, so that a listing can read the other columns without touching
+ * the overflow pages that hold the data. A row therefore has two checksums. `checksum` covers
+ * the record with its data, and `head_checksum` covers every column before `data`, including
+ * `checksum` (see checksum.c).
  *
- * The tables with data are rowid tables, each with its key in an index: in a WITHOUT ROWID table
- * every comparison with a row that overflows reads the whole row, and every search makes several.
- * The price is that a damaged index may lead to another row, intact and with a good sum, so whoever
- * reads by an index checks that it got what it asked for, and in order.
+ * The tables that hold data are rowid tables with a separate index on the key. In a WITHOUT
+ * ROWID table, every comparison with an overflowing row would read the whole row, and each
+ * search makes several comparisons. The drawback is that a corrupt index can lead to a different
+ * row that has a valid checksum. Every read through an index therefore checks that it got the
+ * requested rows, in the right order.
  *
- * An entry whose key has rotted hides its row, and leads searches for other keys astray. Such a
- * search ends beside that entry. So "there is no row" is believed only if the entries on both sides
- * have the keys of their rows. The same is checked before a bad row is repaired by its key.
+ * An index entry with a corrupt key hides its row and misdirects searches for other keys. Such a
+ * search ends next to the corrupt entry. A result of "no row" is therefore trusted only if the
+ * index entries on both sides have the same keys as their rows. The same check precedes the
+ * repair of a corrupt row by its key.
  *
- * The index record_seq spells the key out, because (dir, name) does not sort like the key: "a/b"
- * comes after "a-" and before "a0".
+ * The index record_seq uses the joined key, because (dir, name) sorts differently. For example,
+ * the key "a/b" comes after "a-" and before "a0".
  *
- * Comments inside the statements end up in the file: `.schema` shows them.
+ * SQL comments inside the statements are stored in the database, where `.schema` shows them.
  */
 #include "storage/sqlite/schema.h"
 
 #include <string.h>
 
-/* The columns of a version of a key, shared by record and intent. */
+/* The columns of a record, which the tables `record` and `intent` share. */
 #define RECORD_COLUMNS                                                                             \
   "  dir TEXT NOT NULL,               -- number of the directory that it is in; '': the root\n"    \
   "  name TEXT NOT NULL,              -- what follows; '' in '' is the root\n"                     \
@@ -75,24 +78,25 @@
   "CASE kind & 255 WHEN 0 THEN 'tombstone' WHEN 1 THEN 'value' WHEN 2 THEN 'directory'"            \
   " WHEN 3 THEN 'symlink' WHEN 4 THEN 'special' WHEN 5 THEN 'link' ELSE kind END"
 
-/* Flips the sign bit back and prints unsigned. */
+/* SQL expression that restores the flipped sign bit of a column and formats it as an unsigned
+ * number. */
 #define PLAIN(column)                                                                              \
   "printf('%u', CASE WHEN " column " < 0 THEN " column " + 9223372036854775807 + 1"                \
   " ELSE " column " - 9223372036854775807 - 1 END)"
 
-/* Collecting tombstones looks at the oldest of them. */
+/* Garbage collection uses this index to find the oldest tombstones. */
 #define TOMBSTONE_INDEX                                                                            \
   "CREATE INDEX record_tombstone ON record (seq, " QFS_SCHEMA_KEY ") WHERE kind = 0;\n"
-/* Reclaiming asks which records name an object. */
+/* Garbage collection uses this index to find the records that refer to an object. */
 #define OBJECT_INDEX                                                                               \
   "CREATE INDEX record_object ON record (object_placement, object_unique)"                         \
   " WHERE object_unique <> 0;\n"
 
-/* Whoever has a file's number finds its name. */
+/* This index finds the names of a file from its file number. */
 #define NUMBER_INDEX "CREATE INDEX record_number ON record (number) WHERE kind <> 0;\n"
 
-/* Every key's newest version, tombstones included, and past versions (storage/record/history_key.h).
- * Catch-up reads in the order of operations. */
+/* This table holds the newest version of every key, including tombstones, and the historical
+ * versions (storage/record/history_key.h). Catch-up reads it in the order of sequence numbers. */
 #define RECORD_TABLE                                                                               \
   "CREATE TABLE record (\n" RECORD_COLUMNS "  data BLOB NOT NULL,              -- the value from " \
   "tail_offset on; a symlink's target; a link's file\n"                                            \
@@ -100,7 +104,7 @@
   ");\n"                                                                                           \
   "CREATE INDEX record_seq ON record (seq, " QFS_SCHEMA_KEY                                        \
   ");\n" TOMBSTONE_INDEX OBJECT_INDEX NUMBER_INDEX
-/* Batches over several keys that were decided and are to be rolled forward. */
+/* This table holds the multi-key transactions that were decided and must be rolled forward. */
 #define INTENT_TABLE                                                                               \
   "CREATE TABLE intent (\n"                                                                        \
   "  id INTEGER NOT NULL,\n"                                                                       \
@@ -109,7 +113,8 @@
   "row\n" RECORD_COLUMNS "  data BLOB NOT NULL,\n"                                                 \
   "  PRIMARY KEY (id, pos)\n"                                                                      \
   ");\n"
-/* For people. Directories whose records other nodes have are called by their numbers. */
+/* This view shows the records with their paths, for users of the sqlite3 shell. A directory
+ * whose record is on other nodes appears as its number. */
 #define KEYS_VIEW                                                                                  \
   "CREATE VIEW keys AS WITH RECURSIVE directory (dir, path) AS (\n"                                \
   "  SELECT '', '' UNION ALL\n"                                                                    \
@@ -124,7 +129,8 @@
   "chunks\n"                                                                                       \
   "FROM record LEFT JOIN directory USING (dir) WHERE dir NOT LIKE '/past/%';\n"
 
-/* The same of chunk. Bytes begin at 65536 * block + 4096 * slot in replica.db-data. */
+/* This view shows the table `chunk` in readable form. A chunk's data begins at offset 65536 *
+ * block + 4096 * slot in replica.db-data. */
 /* clang-format off */
 #define CHUNKS_VIEW \
   "CREATE VIEW chunks AS SELECT\n" \
@@ -142,8 +148,8 @@
 
 static const char create_sql[] = RECORD_TABLE
 
-    /* The parts of long values. A row is replaced by adding one of a higher version; it belongs to
-     * the records of which `spans` have its version. */
+    /* This table holds the chunks of large values. A chunk is replaced by adding a row with a
+     * higher version. A row belongs to the records whose `spans` contain its version. */
     "CREATE TABLE chunk (\n"
     "  object_placement INTEGER NOT NULL, -- sign bit flipped, see the view chunks\n"
     "  object_unique INTEGER NOT NULL,  -- sign bit flipped\n"
@@ -162,12 +168,13 @@ static const char create_sql[] = RECORD_TABLE
 
     INTENT_TABLE
 
-    /* What the node knows about itself, by name; see meta.c. */
+    /* This table holds the node's metadata as named values; see meta.c. */
     "CREATE TABLE meta (\n"
     "  name TEXT NOT NULL PRIMARY KEY,\n"
     "  value\n"
     ") WITHOUT ROWID;\n"
-    /* Membership as a majority remembers it, beside the rows view_* of meta. */
+    /* The next two tables hold the membership that a majority has agreed on. They complement the
+     * view_* rows of the table `meta`. */
     "CREATE TABLE view_node (\n"
     "  node INTEGER PRIMARY KEY,        -- from 1\n"
     "  in_sync INTEGER NOT NULL,        -- 1: holds everything that it has to\n"
@@ -183,9 +190,9 @@ static const char create_sql[] = RECORD_TABLE
 
     KEYS_VIEW CHUNKS_VIEW;
 
-/* ---- is it ours? ---- */
+/* ---- checking the schema ---- */
 
-/* Without comments and white space. */
+/* Returns a newly allocated copy of `sql` without comments and white space. */
 static char *plain(const char *sql) {
   GString *text = g_string_new(NULL);
   for (; *sql != '\0'; sql++) {
@@ -204,7 +211,8 @@ static char *plain(const char *sql) {
   return g_string_free(text, FALSE);
 }
 
-/* Is it one of the statements that make a new file? */
+/* Returns TRUE if `sql` equals one of the statements that create a new database, ignoring
+ * comments and white space. */
 static gboolean makes(const char *sql) {
   static gsize all = 0;
   if (g_once_init_enter(&all)) {

@@ -1,6 +1,9 @@
-/* schema.h - tables of a replica's file, and their version. Private to storage/.
+/* schema.h - creates and checks the tables of a replica's database. Private to storage/.
  *
- * The format is described in schema.c. Threading: like the connection that is passed in.
+ * schema.c describes the format. A database with any other schema version is refused and left
+ * unchanged.
+ *
+ * Threading and errors: as in connection.h.
  */
 #pragma once
 
@@ -9,25 +12,31 @@
 G_BEGIN_DECLS
 
 #define QFS_SCHEMA_VERSION 15
-/* "QFSr", in the file's header: what file(1) and this program recognise a replica by. */
+/* The bytes "QFSr" in the database header, by which file(1) and this program recognise a
+ * replica. */
 #define QFS_SCHEMA_APPLICATION_ID 0x51465372
 
-/* The key of a row of record, as the index record_seq spells it (see record.h, qfs_key_join). */
+/* SQL expression for the key of a row in the table `record`, as the index record_seq uses it. It
+ * is equivalent to qfs_key_join. */
 #define QFS_SCHEMA_KEY "CASE WHEN ltrim(dir, '/') = '' THEN dir || name ELSE dir || '/' || name END"
 
 typedef enum {
-  QFS_SCHEMA_EMPTY,   /* no tables: new, or its creation never committed */
-  QFS_SCHEMA_CURRENT, /* ready for use */
+  /* The database has no tables, because it is new or its creation never committed. */
+  QFS_SCHEMA_EMPTY,
+  QFS_SCHEMA_CURRENT, /* The database has the current schema version. */
 } QfsSchemaState;
 
-/* Looks at the file and changes nothing. FALSE: foreign or of another version (FORMAT), or
- * unreadable. */
+/* Determines the state of the database without changing it. Fails if the file is unreadable, is
+ * not a replica (QFS_REPLICA_ERROR_FOREIGN), or has another schema version
+ * (QFS_REPLICA_ERROR_FORMAT). */
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error);
-/* Of a file of the current version: are its tables those that this program makes? FALSE: CORRUPT.
- * Triggers and views, which never act here (connection.c), and tables of other names are let be;
- * indexes that somebody added to ours go. */
+/* Verifies that the tables of a database of the current version are defined as this program
+ * creates them, and fails with QFS_REPLICA_ERROR_CORRUPT otherwise. Indexes that were added to
+ * these tables are dropped. Other tables are ignored, and so are triggers and views, which
+ * connection.c disables. */
 gboolean qfs_schema_check(QfsConnection *connection, GError **error);
-/* Tables, version and application id, within the caller's transaction. */
+/* Creates the tables and sets the schema version and application id, within the caller's
+ * transaction. */
 gboolean qfs_schema_create(QfsConnection *connection, GError **error);
 
 G_END_DECLS

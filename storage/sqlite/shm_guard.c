@@ -1,4 +1,5 @@
-/* shm_guard.c - see shm_guard.h. What on_bus calls may be called in a signal handler. */
+/* shm_guard.c - the SIGBUS handler that replaces faulting pages of a WAL index. Everything that
+ * on_bus calls must be safe to call in a signal handler. */
 #include "storage/sqlite/shm_guard.h"
 
 #include <errno.h>
@@ -11,16 +12,18 @@
 #include <unistd.h>
 
 #define PAGE 4096u
-/* SQLite maps the index in pieces of this size. */
+/* SQLite maps the WAL index in regions of this size. */
 #define REGION_BYTES 32768
 #define HITS_KEPT 1024
 #define LOST_BIT 1u
 
-static guintptr hits[HITS_KEPT]; /* atomic: the latest pages, with LOST_BIT */
-static guint n_hits;             /* atomic */
-static gint is_busy;             /* atomic: some thread is at it */
+/* Ring buffer of the addresses of the most recently replaced pages. LOST_BIT marks a page whose
+ * content was lost. Atomic. */
+static guintptr hits[HITS_KEPT];
+static guint n_hits; /* Total number of replaced pages. Atomic. */
+static gint is_busy; /* Spin lock held by the thread that is handling a fault. */
 
-/* ---- whose memory it is ---- */
+/* ---- identifying the mapping of an address ---- */
 
 typedef enum { OF_INDEX, OF_MEMORY, OF_OTHERS } Owner;
 
@@ -35,7 +38,8 @@ static const char *take_number(const char *at, guintptr *out) {
   return at;
 }
 
-/* "FROM-TO PERMISSIONS OFFSET DEVICE INODE PATH", of /proc/self/maps. */
+/* Returns TRUE if a line of /proc/self/maps describes the mapping that contains `page`. A line
+ * has the form "FROM-TO PERMISSIONS OFFSET DEVICE INODE PATH". */
 static gboolean is_line_of(const char *line, guintptr page) {
   guintptr from, to;
   line = take_number(line, &from);
@@ -75,17 +79,20 @@ static Owner owner_of(guintptr page) {
   return owner;
 }
 
-/* ---- the signal ---- */
+/* ---- the signal handler ---- */
 
-/* The new page takes the old one's place in one step: other threads read there. */
+/* Replaces a mapped page with a private copy. The replacement is atomic, because other threads
+ * may be reading the page. */
 static gboolean replace(guintptr page) {
   void *fresh = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (fresh == MAP_FAILED)
     return FALSE;
   const struct iovec to = {fresh, PAGE}, from = {(void *)page, PAGE};
-  /* By a system call, which fails where reading would be the next SIGBUS. */
+  /* Copy the page with a system call, which returns an error where a direct read would raise
+   * another SIGBUS. */
   const gboolean is_whole = process_vm_readv(getpid(), &to, 1, &from, 1, 0) == (gssize)PAGE;
-  /* Noted first: whoever reads in the new page is to find it here afterwards. */
+  /* Record the fault before remapping, so that any thread that reads the new page also sees the
+   * fault when it checks afterwards. */
   const guint hit = __atomic_load_n(&n_hits, __ATOMIC_RELAXED);
   __atomic_store_n(&hits[hit % HITS_KEPT], page | (is_whole ? 0 : LOST_BIT), __ATOMIC_RELAXED);
   __atomic_store_n(&n_hits, hit + 1, __ATOMIC_SEQ_CST);
@@ -98,12 +105,13 @@ static void on_bus(int number, siginfo_t *info, void *context) {
   while (!g_atomic_int_compare_and_exchange(&is_busy, 0, 1))
     sched_yield();
   const Owner owner = owner_of(page);
-  /* OF_MEMORY: another thread was hit there, too, and was quicker. */
+  /* If the page is already anonymous memory, another thread faulted on it too and has replaced
+   * it. */
   const gboolean goes_on =
       info->si_code == BUS_ADRERR && (owner == OF_MEMORY || (owner == OF_INDEX && replace(page)));
   g_atomic_int_set(&is_busy, 0);
   if (!goes_on)
-    signal(SIGBUS, SIG_DFL); /* and it is hit again */
+    signal(SIGBUS, SIG_DFL); /* The access faults again and terminates the process. */
   errno = saved_errno;
 }
 
@@ -113,7 +121,7 @@ void qfs_shm_guard_install(void) {
   sigaction(SIGBUS, &action, NULL);
 }
 
-/* ---- what became of an index ---- */
+/* ---- querying the state of a WAL index ---- */
 
 guint qfs_shm_guard_hits(void) {
   return __atomic_load_n(&n_hits, __ATOMIC_ACQUIRE);
@@ -132,7 +140,7 @@ static gboolean is_mapped_at(sqlite3_file *file, guintptr page) {
 QfsShmState qfs_shm_guard_state(sqlite3_file *file, guint since) {
   const guint now = qfs_shm_guard_hits();
   QfsShmState state = QFS_SHM_SHARED;
-  if (now - since > HITS_KEPT) /* too many to tell */
+  if (now - since > HITS_KEPT) /* The ring buffer has overflowed, so assume the worst. */
     return QFS_SHM_LOST;
   for (guint i = since; i != now && state != QFS_SHM_LOST; i++) {
     const guintptr hit = __atomic_load_n(&hits[i % HITS_KEPT], __ATOMIC_RELAXED);

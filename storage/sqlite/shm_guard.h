@@ -1,20 +1,21 @@
-/* shm_guard.h - the process survives when the index of a log can't be written.
+/* shm_guard.h - keeps the process alive when a WAL index cannot be written.
  *
- * SQLite maps the index of its log (replica.db-shm) into memory, as its own VFS does for every
- * process that uses the file. Writing there needs space on the disk where blocks are smaller than
- * pages, or where the file system writes nothing in place (btrfs): on a full disk the kernel then
- * answers with SIGBUS, which ends the process, and with it all other nodes. The same happens when
- * somebody cuts the file.
+ * SQLite maps the WAL index (replica.db-shm) into the memory of every process that uses the
+ * database. A write to the mapping may need disk space, if the file system's blocks are smaller
+ * than a page or if it uses copy-on-write (btrfs). On a full disk the kernel then raises SIGBUS,
+ * which would kill the process and all of its nodes. The same happens if another program
+ * truncates the file.
  *
- * So SIGBUS is caught. The page becomes memory of this process, with what it held, and the thread
- * goes on where it was. All connections of the process share the mapping, so they agree as before;
- * other processes, such as the sqlite3 shell, don't see any more what happens there. That is why
- * the replica is to be closed at once: its writer asks. Where nothing is left of what the page
- * held, SQLite reads older pages than the newest: every connection asks before it believes what it
- * has read.
+ * This module catches SIGBUS, replaces the faulting page with a private copy, and lets the
+ * thread continue. All connections of the process share the mapping and so remain consistent.
+ * Other processes, such as the sqlite3 shell, no longer see changes to that page, so the writer
+ * checks the state and the replica must be closed at once. If the page's content could not be
+ * copied, SQLite may read outdated database pages. Every connection therefore checks the state
+ * before it trusts a result.
  *
- * Threading: any that does not block SIGBUS, which ends the process then. No allocation, and
- * nothing is locked but among threads that were hit.
+ * Threading: any thread may call these functions. A thread that blocks SIGBUS is not protected.
+ * The handler does not call malloc, and its only lock is shared among faulting threads.
+ * Errors: a SIGBUS that cannot be handled terminates the process.
  */
 #pragma once
 
@@ -24,19 +25,21 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_SHM_SHARED, /* all is as it should be */
-  QFS_SHM_ALONE,  /* some page is this process's own */
-  /* ... and what it held is gone: nothing may be read or written by way of this index */
+  QFS_SHM_SHARED, /* The WAL index is intact and shared with other processes. */
+  QFS_SHM_ALONE,  /* A page of the WAL index was replaced by a private copy. */
+  /* A page of the WAL index was replaced and its content is lost. The index must not be used for
+   * reading or writing. */
   QFS_SHM_LOST,
 } QfsShmState;
 
-/* Once per process; anything but an index that is hit ends the process as ever. */
+/* Installs the SIGBUS handler. Call this once per process. A SIGBUS outside a WAL index still
+ * terminates the process. */
 void qfs_shm_guard_install(void);
-/* Pages that were hit so far, for `since`: what happened before a file was opened is not its
- * matter. */
+/* Returns the number of pages replaced so far. Pass it later as `since` to qfs_shm_guard_state,
+ * so that faults from before a database was opened are ignored. */
 guint qfs_shm_guard_hits(void);
-/* Of the index of this database file, which is open. For next to nothing while no page was hit
- * since. */
+/* Returns the state of the WAL index of the open database `file`, considering only the faults
+ * after `since`. The call is very cheap if there were none. */
 QfsShmState qfs_shm_guard_state(sqlite3_file *file, guint since);
 
 G_END_DECLS

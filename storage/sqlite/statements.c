@@ -1,17 +1,17 @@
-/* statements.c - the text of every statement that a replica runs more than once.
+/* statements.c - the SQL of every statement that a replica runs more than once.
  *
- * Parameters are numbered where the order of binding isn't that of the columns. The tables are
- * described in schema.c, the meaning of each statement where it is used.
+ * Parameters are numbered if they are not bound in column order. schema.c describes the tables,
+ * and each statement is explained where it is used.
  */
 #include "storage/sqlite/schema.h"
 
-/* Columns that a record is read from; row.h knows their positions. */
+/* The columns of a record except its data. row.c relies on their order. */
 #define HEAD                                                                                       \
   "dir, name, timestamp, seq, birth, kind, number, mode, uid, gid, rdev, size, atime_ns,"          \
   " mtime_ns, ctime_ns, btime_ns, digest, object_placement, object_unique, tail_offset,"           \
   " checksum, head_checksum, xattrs, spans"
-/* A listing shows where a symlink points to and which file a link names, and reads no other
- * data. */
+/* The columns for a listing, which reads the data only of symlinks and hard links, to get their
+ * targets. */
 #define HEAD_AND_TARGET HEAD ", CASE WHEN kind & 255 IN (3, 5) THEN data END"
 #define BODY HEAD ", data"
 #define BODY_PLACES "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?"
@@ -28,7 +28,8 @@
 
 #define CHUNK_HEAD                                                                                 \
   "object_placement, object_unique, idx, version, seq, checksum, head_checksum, patch_offset"
-/* Where a chunk's bytes are, NULL: in its row. The type is known without reading them. */
+/* Selects a chunk's id and its location in the chunk file, or NULL if the data is in the row.
+ * SQLite evaluates typeof() without reading the data. */
 #define CHUNK_PLACE                                                                                \
   "object_placement, object_unique, idx, version, CASE typeof(data) WHEN 'integer' THEN data END"
 #define CHUNK_IS "object_placement = ?1 AND object_unique = ?2"
@@ -36,9 +37,10 @@
   " FROM chunk WHERE (seq, object_placement, object_unique, idx, version) > (?1, ?2, ?3, ?4, ?5)"  \
   " ORDER BY seq, object_placement, object_unique, idx, version"
 
-/* `sound`, of the index's first entry on one side of a key; the number 0 if that entry has another
- * key than its row; NULL if there is no entry. `key(of, way)` lists the columns. A join would cost
- * a temporary table. */
+/* NEIGHBOUR builds a subquery that checks the nearest index entry on one side of the key
+ * `wanted`. It yields the expression `sound` if the entry has the same key as its row, 0 if the
+ * keys differ, and NULL if there is no entry. The macro `key(of, way)` lists the key columns. A
+ * join would need a temporary table. */
 /* clang-format off */
 #define NEIGHBOUR(table, key, wanted, side, way, sound) \
   "(SELECT iif((" key("i.", "") ") IS (SELECT " key("r.", "") " FROM " table " AS r NOT INDEXED" \
@@ -79,11 +81,12 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_KIND] =
         "SELECT dir, name, kind, size, rdev FROM record WHERE dir = ?1 AND name = ?2",
-    /* A row keeps its place and its entry in the index of keys. */
+    /* With an upsert, an existing row keeps its rowid and its entry in the primary key index. */
     [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PLACES ")"
                            " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = "
                            "excluded.number, " BODY_EXCLUDED,
-    /* SQLite writes each index anew that a column of SET is in, though it has the same value. */
+    /* This variant does not assign `kind` and `number`, because SQLite rewrites every index on
+     * an assigned column even if the value is unchanged. */
     [QFS_SQL_RECORD_RENEW] = "INSERT INTO record (" BODY ") VALUES (" BODY_PLACES ")"
                              " ON CONFLICT (dir, name) DO UPDATE SET " BODY_EXCLUDED
                              " WHERE kind = excluded.kind AND number = excluded.number",
@@ -118,7 +121,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_CHUNK_UPDATE] =
         "UPDATE chunk SET seq = ?5, checksum = ?6, head_checksum = ?7, patch_offset = ?8, data = ?9"
         " WHERE " CHUNK_IS " AND idx = ?3 AND version = ?4",
-    /* The wanted row, then a newer one, of one snapshot. */
+    /* One statement returns both the requested row and a newer one, so that they come from the
+     * same state of the database. */
     [QFS_SQL_CHUNK_GET] = "SELECT * FROM (SELECT " CHUNK_HEAD ", data FROM chunk WHERE " CHUNK_IS
                           " AND idx = ?3 AND version <= ?4 ORDER BY version DESC LIMIT 1)"
                           " UNION ALL "

@@ -1,22 +1,23 @@
-/* tables.c - the SQLite implementation of QfsReplicaOps: opening, locking, closing, statistics.
+/* tables.c - opening, locking, closing and statistics of the SQLite implementation of
+ * QfsReplicaOps.
  *
- * A replica's directory holds
+ * A replica's directory contains these files:
  *
- *   replica.db, -wal, -shm  the file, its log, the log's index (schema.c)
- *   replica.db-redo         what is not in the file yet (write_buffer.h, redo.h)
- *   replica.db-data         the bytes of chunks (chunk_file.h)
- *   replica.lock            the writer's while it is open (lock_file.h)
- *   replica.damaged*        what was quarantined (quarantine.h)
+ *   replica.db, -wal, -shm  the database, its WAL and the WAL index (schema.c)
+ *   replica.db-redo         changes that are not yet in the database (write_buffer.h, redo.h)
+ *   replica.db-data         the data of chunks (chunk_file.h)
+ *   replica.lock            locked by the writer while it is open (lock_file.h)
+ *   replica.damaged*        quarantined replicas (quarantine.h)
  *
- * Opening as writer: take the lock; look at the schema before anything is changed; create
- * it in one transaction; move what an earlier run left in the log into the file. That last
- * step also repairs a sync that failed: what was in the kernel's cache of the log is written again,
- * to the file, and synced.
+ * A writer first takes the lock and inspects the schema before it changes anything. It creates a
+ * missing schema in one transaction, and then checkpoints the WAL that an earlier run left
+ * behind. That checkpoint also recovers from a failed sync, because WAL pages that were only in
+ * the kernel's cache are written to the database and synced.
  *
- * SQLite's own locks belong to the process and vanish when any descriptor of the file is closed, so
- * nothing here ever opens replica.db beside SQLite.
+ * SQLite's locks belong to the process and are released when any descriptor of the database is
+ * closed. This file therefore never opens replica.db except through SQLite.
  *
- * Threading: one thread at a time per object; objects share nothing.
+ * Threading: one thread at a time may use an object. Objects share no state.
  */
 #include "storage/broken.h"
 #include "storage/files/exiting_process.h"
@@ -58,7 +59,7 @@ static gboolean sync_directory(const char *dir, GError **error) {
   return ok;
 }
 
-/* Makes the directory, and its name durable in its parent. */
+/* Creates the directory if it is missing, and syncs its parent so that the new entry is durable. */
 static gboolean make_directory(const char *dir, GError **error) {
   g_autofree char *parent = g_path_get_dirname(dir);
 
@@ -71,14 +72,14 @@ static gboolean make_directory(const char *dir, GError **error) {
   return sync_directory(parent, error);
 }
 
-/* SQLite's own, for everything that is done to the file and its log. To ask for it starts SQLite,
- * after which nothing can be configured. */
+/* Returns SQLite's default VFS, which is used for all operations on the database and its logs.
+ * Looking it up initialises SQLite, so SQLite must be configured first. */
 static sqlite3_vfs *file_layer(void) {
   qfs_connection_configure();
   return sqlite3_vfs_find(NULL);
 }
 
-/* An empty file counts as none. */
+/* Returns TRUE if `dir` contains a database file that is not empty. */
 static gboolean file_exists(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
   sqlite3_vfs *vfs = file_layer();
@@ -86,8 +87,8 @@ static gboolean file_exists(const char *dir) {
   return vfs->xAccess(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK && exists;
 }
 
-/* The file, if there is one, and its logs. Logs that a deleted file left behind must not be taken
- * for a new one's. */
+/* Deletes the database file and its auxiliary files. Logs left behind by a deleted database must
+ * not be applied to a new one. */
 static void remove_files(const char *dir) {
   static const char *const names[] = {"replica.db",         "replica.db-wal",  "replica.db-shm",
                                       "replica.db-journal", "replica.db-redo", "replica.db-data"};
@@ -98,22 +99,25 @@ static void remove_files(const char *dir) {
   }
 }
 
-/* SQLite's locks of the log are on its index, which is made again from the log. */
+/* Deletes the WAL index, on which an exiting process may still hold SQLite's locks. SQLite
+ * rebuilds the index from the WAL. */
 static void remove_index(const char *dir) {
   g_autofree char *path = g_build_filename(dir, "replica.db-shm", NULL);
   sqlite3_vfs *vfs = file_layer();
   vfs->xDelete(vfs, path, 0);
 }
 
-/* Of a process that was killed no thread is at the files of `node` any more. */
+/* Returns TRUE if process `pid` was killed and none of its threads is still accessing the files
+ * of `node`. */
 static gboolean is_left(int pid, gconstpointer node) {
   guint64 nodes = 0;
   return qfs_process_is_dying_at(pid, &nodes) && (nodes >> (*(const guint32 *)node - 1) & 1) == 0;
 }
 
-/* A start has to write, also if others have filled the disk meanwhile. So the lock file holds space
- * beyond its end, and signing it gives that back. Where the file system can't do so, there is
- * none. */
+/* Starting a replica requires writes, even if other programs have filled the disk in the
+ * meantime. The lock file therefore reserves this much space beyond its end, which is released
+ * when the next start writes its PID. There is no reserve on file systems that cannot
+ * preallocate. */
 #define START_RESERVE_BYTES (1 << 20)
 
 static void reserve_for_next_start(QfsConnection *connection) {
@@ -126,14 +130,15 @@ static void reserve_for_next_start(QfsConnection *connection) {
   connection->has_start_reserve = TRUE;
 }
 
-/* The open and locked lock file; -1 with `error`. */
+/* Acquires the replica's lock file and returns its descriptor. On failure returns -1 and sets
+ * `error`. */
 static int take_lock(const char *dir, guint32 node, GError **error) {
   g_autofree char *path = g_build_filename(dir, "replica.lock", NULL);
   QfsLockFile file;
   if (!qfs_replica_clear_place(dir, "replica.lock", error))
     return -1;
   if (qfs_lock_file_take(&file, path, is_left, &node)) {
-    qfs_lock_file_sign(&file); /* on a full disk it stays unsaid */
+    qfs_lock_file_sign(&file); /* On a full disk the PID is not recorded, which is harmless. */
     if (file.was_left)
       remove_index(dir);
     return file.fd;
@@ -153,11 +158,11 @@ static void set_absent_error(const char *dir, GError **error) {
   g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_ABSENT, "%s holds no replica", dir);
 }
 
-/* Schema and first metadata of a file that has no tables, all or nothing. */
+/* Creates the schema and the initial metadata of an empty database in one transaction. */
 static gboolean fill_new_file(QfsConnection *connection, guint32 node, GError **error) {
   QfsNodeMeta meta = {.node = node};
 
-  /* Before the first page is written; ignored afterwards. */
+  /* These pragmas take effect only before the first page is written. */
   if (!qfs_connection_exec(connection, "PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE",
                            error) ||
       !qfs_connection_start_log(connection, error) || !qfs_connection_begin(connection, error))
@@ -193,21 +198,22 @@ static gboolean prepare_file(QfsConnection *connection, guint32 node, gboolean c
   g_autoptr(GError) local = NULL;
   if (BROKEN(storage_after_failed_sync) || qfs_connection_checkpoint(connection, TRUE, &local))
     return TRUE;
-  /* On a full disk the log stays where it is: it is readable there, and deletes must go on. */
+  /* On a full disk, open the replica without a checkpoint. The WAL is still readable, and
+   * deletions must remain possible. */
   if (g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
     return TRUE;
   g_propagate_error(error, g_steal_pointer(&local));
   return FALSE;
 }
 
-/* Also sets a file aside that was to be emptied and is too damaged for that: the next opening makes
- * a new one. */
+/* Closes the replica. If it proved too corrupt to be emptied, it is also quarantined, so that
+ * the next opening creates a new one. */
 static void close_replica(QfsReplica *replica) {
   QfsConnection *connection = qfs_connection(replica);
   g_autofree char *dir = connection->is_beyond_repair ? g_strdup(connection->dir) : NULL;
   int lock_fd = connection->lock_fd;
 
-  connection->lock_fd = -1; /* kept until the files are gone */
+  connection->lock_fd = -1; /* Keep the lock until the files have been quarantined. */
   if (connection->watch != NULL && qfs_blocks_leaving(connection->blocks) > 0 &&
       qfs_connection_is_usable(connection, NULL))
     qfs_connection_sync_log(connection, NULL);
@@ -216,7 +222,7 @@ static void close_replica(QfsReplica *replica) {
   if (dir != NULL)
     qfs_replica_quarantine(dir, "too damaged to be emptied", NULL, NULL);
   if (lock_fd >= 0)
-    close(lock_fd); /* gives the lock back */
+    close(lock_fd); /* Releases the lock. */
 }
 
 static gboolean begin(QfsReplica *replica, GError **error) {
@@ -231,8 +237,8 @@ static void rollback(QfsReplica *replica) {
   qfs_connection_rollback(qfs_connection(replica));
 }
 
-/* Is what is left after a wipe a file to build on? Little is left to look at: a few tables, and the
- * list of free pages. */
+/* Checks the integrity of the database after it was emptied. The check is fast, because only a
+ * few tables and the list of free pages remain. */
 static gboolean is_sound(QfsConnection *connection, GError **error) {
   sqlite3_stmt *statement = NULL;
 
@@ -250,7 +256,8 @@ static gboolean is_sound(QfsConnection *connection, GError **error) {
                                   verdict != NULL ? verdict : "no answer");
 }
 
-/* In a file that is damaged this may fail; such a one is given up at closing. */
+/* Deletes all records, chunks and intents. If this fails because the database is corrupt, the
+ * replica is quarantined when it is closed. */
 static gboolean wipe(QfsReplica *replica, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
 
@@ -292,7 +299,8 @@ static guint64 pragma_number(QfsConnection *connection, const char *sql) {
   return number;
 }
 
-/* Pages beyond the end of the file are in the log only. */
+/* Returns the bytes by which the next checkpoint will grow the database file. Pages beyond the
+ * end of the file exist only in the WAL. */
 static guint64 owed(QfsConnection *connection, guint64 page_size) {
   const guint64 whole = pragma_number(connection, "PRAGMA page_count") * page_size;
   const guint64 size = qfs_connection_file_size(connection, "replica.db");
@@ -308,7 +316,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   if (connection->is_writer ? !qfs_connection_is_usable(connection, error)
                             : !qfs_meta_load_counters(connection, &counters, error))
     return FALSE;
-  reserve_for_next_start(connection); /* at the start, or when there is space again */
+  /* Reserve space for the next start, as soon as the disk has enough. */
+  reserve_for_next_start(connection);
   if (statvfs(connection->dir, &disk) != 0 || stat(connection->dir, &dir) != 0) {
     set_system_error(connection->dir, "can't be measured", errno, error);
     return FALSE;
@@ -337,7 +346,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
   return TRUE;
 }
 
-/* Rows that are counted one by one, in less time than it takes to read a thousandth of them. */
+/* Maximum number of rows that count_after counts one by one. Counting them is faster than
+ * reading a thousandth of them. */
 #define COUNTED_MAX 1000000
 
 static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records,

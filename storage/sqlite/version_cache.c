@@ -1,4 +1,5 @@
-/* version_cache.c - see version_cache.h: a table in which the key alone says where its entry is. */
+/* version_cache.c - a direct-mapped cache of stored timestamps, in which the hash of a key
+ * selects its slot. */
 #include "storage/sqlite/version_cache.h"
 
 #include "storage/broken.h"

@@ -1,17 +1,18 @@
-/* version_cache.h - what the writer of a replica knows of rows without reading them: the timestamps
- * that it stored last.
+/* version_cache.h - caches the timestamps of the rows that a replica's writer stored most
+ * recently.
  *
- * A key that is written again and again need not be read for the last-writer rule: the writer
- * itself wrote what is stored. Nor need new keys be looked for one by one: they mostly follow each
- * other in one gap between the rows.
+ * When a key is written repeatedly, the last-writer-wins rule can use the cached timestamp
+ * instead of reading the row. The cache also remembers one range of keys that has no rows.
+ * Consecutive new keys usually fall into the same range, so they need no lookup either.
  *
  * Invariants
- *  H1. What is found here is what the row of that key holds: the writer tells of each row that it
- *      stores or removes, and all is forgotten when a transaction is rolled back and, at the next
- *      one, when somebody else wrote to the file.
- *  H2. Bounded: an entry takes the place of another one.
+ *  H1. A cache hit matches the stored row. The writer reports every row that it stores or
+ *      removes. The cache is cleared on a rollback, and at the start of a transaction if another
+ *      connection has written to the database.
+ *  H2. The cache has a fixed size. A new entry replaces the one in its slot.
  *
- * Threading: the connection's.
+ * Threading: only the thread that uses the connection may use its cache. The functions cannot
+ * fail.
  */
 #pragma once
 
@@ -20,23 +21,27 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  char *key; /* NULL: none */
+  char *key; /* NULL if the slot is empty. */
   guint64 timestamp;
-  int kind;            /* -1: the key has no row */
-  guint64 value_bytes; /* qfs_record_value_bytes */
+  int kind;            /* The row's QfsKind, or -1 if the key has no row. */
+  guint64 value_bytes; /* Result of qfs_record_value_bytes for the row. */
 } QfsHead;
 
 typedef struct QfsVersionCache QfsVersionCache;
 
 QfsVersionCache *qfs_version_cache_new(void);
-void qfs_version_cache_free(QfsVersionCache *versions); /* accepts NULL */
-/* NULL: not known; accepts NULL */
+void qfs_version_cache_free(QfsVersionCache *versions); /* Accepts NULL. */
+/* Returns the cached entry for `key` (borrowed), or NULL on a cache miss. `versions` may be
+ * NULL. */
 const QfsHead *qfs_version_cache_find(const QfsVersionCache *versions, const char *key);
+/* Caches the timestamp, kind and value size of the row that was just stored for `key`. */
 void qfs_version_cache_note(QfsVersionCache *versions, const char *key, guint64 timestamp, int kind,
                             guint64 value_bytes);
-/* A key had no row. TRUE: the gap around it is worth a query; that is so for one miss in eight. */
+/* Notes that a lookup found no row. Returns TRUE for one in eight such lookups, and the caller
+ * should then query the gap around the key and cache it. */
 gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions);
-void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap); /* takes it over */
+/* Caches a range of keys that has no rows. Takes ownership of the strings in `gap`. */
+void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap);
 void qfs_version_cache_forget(QfsVersionCache *versions, const char *key);
 void qfs_version_cache_forget_all(QfsVersionCache *versions);
 

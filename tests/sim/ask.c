@@ -1,9 +1,9 @@
-/* ask.c - see ask.h. */
+/* ask.c - implements the synchronous requests that a simulated run uses between its phases. */
 #include "ask.h"
 
 #include "check.h"
 
-static gboolean answered; /* of the one question at a time */
+static gboolean answered; /* TRUE once the single pending request has been answered. */
 
 static void on_answered(QfsRequest *request, gpointer data) {
   answered = TRUE;
@@ -38,8 +38,8 @@ GPtrArray *sim_ask_list(Sim *sim, const char *dir) {
   return entries;
 }
 
-/* A tombstone that is no longer needed goes from one node after the other, also while this
- * looks. */
+/* A tombstone and a missing row count as equal, because garbage collection removes a tombstone
+ * from one node after another and may be in progress. */
 void sim_check_owners_agree(Sim *sim, const char *key) {
   const QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key);
   g_autoptr(QfsRecord) first = NULL;

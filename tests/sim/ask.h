@@ -1,14 +1,22 @@
-/* ask.h - requests that the scenario asks, one at a time, and waits for while the simulated time
- * goes on. */
+/* ask.h - synchronous requests for the phases of a simulated run.
+ *
+ * Each function that takes or makes a request submits it to the coordinator and runs the
+ * simulation until the answer arrives. Only one such request may be pending at a time, and the
+ * simulator has one thread. The run fails if the daemon is down or if no answer arrives within
+ * 60 simulated seconds.
+ */
 #pragma once
 
 #include "sim.h"
 
-/* The answered request (whose `done` was NULL); it is the caller's. */
+/* Submits `request`, waits for the answer and returns the same request, which the caller still
+ * owns. The request must not have a `done` callback. */
 QfsRequest *sim_ask(Sim *sim, QfsRequest *request);
+/* Submits `request`, waits for the answer, frees the request and returns its status. */
 QfsStatus sim_ask_status(Sim *sim, QfsRequest *request);
-/* All entries of the directory. */
+/* Returns all entries of the directory in an array that the caller owns. The run fails if the
+ * listing fails or needs more than one page. */
 GPtrArray *sim_ask_list(Sim *sim, const char *dir);
 
-/* Promise 5: all owners have the same version of the key. */
+/* Checks that all replicas of `key` store the same version of it. */
 void sim_check_owners_agree(Sim *sim, const char *key);

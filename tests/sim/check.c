@@ -1,4 +1,5 @@
-/* check.c - versions and nodes' steps; see check.h. */
+/* check.c - checks the versions that clients see and the storage steps of nodes. check.h lists
+ * the invariants. */
 #include "check.h"
 
 #include "cluster/hybrid_clock.h"
@@ -7,7 +8,7 @@
 
 #include <string.h>
 
-/* What was acknowledged this long ago is not on its way any more to a node that answers. */
+/* A write that was acknowledged at least this long ago has reached every responsive node. */
 #define JOINED_SETTLES_US (3 * SIM_SECOND)
 
 int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
@@ -20,7 +21,7 @@ int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
     return removed;
   if (a->kind != b->kind)
     return a->kind > b->kind ? 1 : -1;
-  if (a->digest != b->digest) /* the content, before attributes */
+  if (a->digest != b->digest) /* The content is compared before the attributes. */
     return a->digest > b->digest ? 1 : -1;
   g_autoptr(GBytes) a_bytes = qfs_record_canonical(a);
   g_autoptr(GBytes) b_bytes = qfs_record_canonical(b);
@@ -31,9 +32,10 @@ int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
   return order != 0 ? order : (a_len > b_len) - (a_len < b_len);
 }
 
-/* ---- who made a version ---- */
+/* ---- Finding the operation that wrote a version ---- */
 
-/* A version without attributes (a tombstone) is known by its timestamp. */
+/* Returns an operation that may have written the tombstone `record`, or NULL. A tombstone does
+ * not carry its operation's number, so it is matched by timestamp. */
 static SimOp *remover_of(const SimKey *key, const QfsRecord *record) {
   SimOp *possible = NULL;
   for (guint i = 0; i < key->ops->len; i++) {
@@ -50,7 +52,8 @@ static SimOp *remover_of(const SimKey *key, const QfsRecord *record) {
   return possible;
 }
 
-/* Extended attributes are those of the operation that created the key, or changed them last. */
+/* Checks that the record's extended attributes come from an operation that created the key or
+ * set its attributes. */
 static void check_xattrs(Sim *sim, const SimOp *op, const SimKey *key, const SimOp *maker,
                          const QfsRecord *record) {
   guint32 id = 0;
@@ -85,7 +88,8 @@ SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *
   return maker;
 }
 
-/* The same version, or one of the two was noted to have been read since, or had patches joined. */
+/* Returns TRUE if two records are the same version, ignoring updates of the atime and the
+ * compaction of patches. */
 static gboolean same_but_for_reading(const QfsRecord *a, const QfsRecord *b) {
   g_autoptr(QfsRecord) copy = qfs_record_copy(a);
   copy->attr.atime_ns = b->attr.atime_ns;
@@ -93,17 +97,18 @@ static gboolean same_but_for_reading(const QfsRecord *a, const QfsRecord *b) {
   return sim_record_order(copy, b) == 0;
 }
 
-/* One operation makes one version. The first sighting of one whose outcome is unknown settles
- * which. */
+/* Checks that one operation wrote only one version. If the operation's outcome is unknown, the
+ * first version that a client sees counts as the one it wrote. */
 static void check_same_version(Sim *sim, const SimOp *op, const SimKey *key, SimOp *maker,
                                const QfsRecord *record) {
   if (maker->kind == SIM_OP_RENAME && maker->key == key)
-    return; /* the tombstone that it left: maker->record is the other end */
+    return; /* This is the tombstone at the rename's source, whereas maker->record is the target. */
   if (maker->record == NULL && maker->outcome == SIM_UNKNOWN && record->kind != QFS_KIND_TOMBSTONE)
     maker->record = qfs_record_ref(record);
   if (maker->record == NULL)
     return;
-  /* Once collected, a tombstone may be made again at the same explicit timestamp. */
+  /* After a tombstone has been collected, another delete may create one with the same explicit
+   * timestamp. */
   gboolean again =
       record->kind == QFS_KIND_TOMBSTONE && record->timestamp == maker->record->timestamp;
   SIM_CHECK(sim, again || same_but_for_reading(record, maker->record),
@@ -133,7 +138,8 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
             "%s saw %s@%" G_GUINT64_FORMAT " come back after its tombstone @%" G_GUINT64_FORMAT
             " was collected",
             sim_op_text(op), key->name, record->timestamp, key->purged->timestamp);
-  /* A slow get may tell of a version that was deleted and collected before its answer came. */
+  /* A slow get may return a version that was deleted, and whose tombstone was collected, before
+   * the answer arrived. */
   gboolean outdated = sim_is_purged(key, record) && maker->end_us <= key->purged_us;
   if (!sim_is_leftover(key, record) && !outdated && sim_record_order(record, key->floor) > 0) {
     qfs_record_unref(key->floor);
@@ -143,8 +149,9 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
   return maker;
 }
 
-/* A change that ended before the floor's began is older than it, and no longer matters; except with
- * explicit timestamps, which follow no order of time. */
+/* Returns TRUE if `op` may have taken effect after the version in `floor`. A change that ended
+ * before that version's write began is older, unless the key uses explicit timestamps, which
+ * need not follow real time. */
 static gboolean may_follow(const SimOp *op, const SimKey *key, const SimFloor *floor) {
   return sim_op_possible(op) && (key->class == SIM_KEY_STAMPED || op->end_us > floor->invoke_us);
 }
@@ -171,7 +178,7 @@ gboolean sim_may_exist(const SimKey *key, const SimFloor *floor, const SimOp *ex
   return FALSE;
 }
 
-/* ---- holders ---- */
+/* ---- Counting the replicas that have a version ---- */
 
 typedef QfsRecord *(*Look)(SimDisk *disk, const char *key);
 
@@ -182,8 +189,8 @@ static gboolean holds(Sim *sim, guint node, const char *key, const QfsRecord *re
   return sim_record_order(held, record) >= 0;
 }
 
-/* Counts no further than W, and none of `except`. Looking costs: those first that are most likely
- * to have it. */
+/* Counts the nodes outside `except` that have `record` or a newer version, stopping at a write
+ * quorum. The key's replicas are examined first, because each lookup is expensive. */
 static guint count_holders(Sim *sim, const char *key, const QfsRecord *record, Look look,
                            QfsNodeSet except) {
   QfsNodeSet likely = sim->coordinator != NULL ? qfs_coordinator_holders(sim->coordinator, key) : 0;
@@ -195,7 +202,8 @@ static guint count_holders(Sim *sim, const char *key, const QfsRecord *record, L
   return n;
 }
 
-/* While K changes, the lesser one: which of them was in force is the coordinator's secret. */
+/* While K is changing, the checks use the smaller value, because they cannot know which value
+ * the coordinator applied. */
 guint sim_write_quorum(const Sim *sim) {
   return MIN(sim->replicas_k, sim->former_k) / 2 + 1;
 }
@@ -217,12 +225,14 @@ static void check_held(Sim *sim, const char *key, const QfsRecord *record, Look 
   check_held_but(sim, key, record, look, how, when, 0);
 }
 
-/* Nodes that are being given what they missed: nothing that they have counts yet. */
+/* Returns the nodes that are catching up or being rebuilt. Their copies do not count towards a
+ * write quorum yet. */
 static QfsNodeSet incomplete_nodes(Sim *sim) {
   QfsNodeSet set = 0;
   if (sim->coordinator == NULL)
     return 0;
-  /* When all begin anew together, what they had counted a moment ago. */
+  /* During recovery no node is excluded, because all nodes restart together and their copies
+   * counted until just now. */
   for (guint i = 1; i <= sim->nodes_all && !qfs_coordinator_is_recovering(sim->coordinator); i++) {
     QfsNodeState state = qfs_coordinator_node_state(sim->coordinator, i);
     if (state == QFS_NODE_STATE_CATCHING_UP || state == QFS_NODE_STATE_REBUILDING)
@@ -248,9 +258,10 @@ void sim_check_held(Sim *sim, const char *key, const QfsRecord *record) {
   check_held(sim, key, record, sim_disk_record, "held", "watchers are told of it");
 }
 
-/* ---- acknowledgements ---- */
+/* ---- Acknowledgements ---- */
 
-/* e. `timestamp` was issued by the store to `op`. */
+/* Checks that the timestamp that the store issued to `op` is unique, is above those acknowledged
+ * earlier, and is not far ahead of the wall clock. */
 static void check_issued(Sim *sim, SimOp *op, guint64 timestamp) {
   SimHistory *history = sim->history;
   SimOp *other = g_hash_table_lookup(history->issued, &timestamp);
@@ -262,14 +273,16 @@ static void check_issued(Sim *sim, SimOp *op, guint64 timestamp) {
             sim_op_text(op), timestamp, op->issued_floor);
   g_hash_table_insert(history->issued, g_memdup2(&timestamp, sizeof timestamp), op);
   history->greatest_issued = MAX(history->greatest_issued, timestamp);
-  /* Each start may skip what the former life had reserved: a minute, doubled for good measure. */
+  /* Each start may skip the minute of timestamps that the previous run reserved. The check
+   * allows twice as much as a safety margin. */
   guint64 latest_ms = (guint64)sim->greatest_wall_ms + 120000u * (sim->run + 1);
   SIM_CHECK(sim, timestamp >> (QFS_CLOCK_MS_SHIFT) <= latest_ms,
             "%s got timestamp %" G_GUINT64_FORMAT ", far ahead of every clock", sim_op_text(op),
             timestamp);
 }
 
-/* f. */
+/* Checks that a write reported as superseded had an explicit timestamp and lost against a
+ * version that is at least as new. */
 static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
   SIM_CHECK(sim, op->has_timestamp, "%s was superseded without an explicit timestamp",
             sim_op_text(op));
@@ -285,7 +298,8 @@ static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
   }
 }
 
-/* What had to be there, or not, for the operation to succeed (h). */
+/* Checks that the preconditions of a successful operation, such as the existence or absence of
+ * its key, may have been true. */
 static void check_precondition(Sim *sim, SimOp *op) {
   gboolean needs_absent = op->kind == SIM_OP_CREATE || op->kind == SIM_OP_MKDIR ||
                           (op->kind == SIM_OP_WRITE && op->exclusive);
@@ -307,7 +321,8 @@ static void check_precondition(Sim *sim, SimOp *op) {
               sim_op_text(op), op->if_timestamp);
 }
 
-/* It keeps the version's timestamp and ctime, so who made the version does not change. */
+/* Checks an acknowledged atime update or patch compaction. Both keep the timestamp and ctime, so
+ * the version still belongs to the operation that wrote it. */
 static void check_noted(Sim *sim, SimOp *op) {
   const QfsRecord *record = op->record;
   SIM_CHECK(sim, record != NULL && strcmp(record->key, op->key->name) == 0, "%s: of another key",
@@ -317,7 +332,7 @@ static void check_noted(Sim *sim, SimOp *op) {
   check_precondition(sim, op);
   sim_check_seen(sim, op, op->key, record, &op->floor);
   if (op->count > 0 && (guint64)op->first * SIM_CELL >= record->tail_offset)
-    return; /* a join beyond the last chunk has only read */
+    return; /* A compaction beyond the last chunk writes nothing. */
   check_held_but(sim, op->key->name, record, sim_disk_record, "held", sim_op_text(op),
                  incomplete_nodes(sim));
   sim_history_acked(op->key, op, record);
@@ -339,7 +354,8 @@ void sim_check_acknowledged(Sim *sim, SimOp *op, const QfsRequest *request) {
   SIM_CHECK(sim, record != NULL, "%s was acknowledged without its version", sim_op_text(op));
   SIM_CHECK(sim, strcmp(record->key, key->name) == 0, "%s made a version of %s", sim_op_text(op),
             record->key);
-  /* The same once more is a success: an explicit timestamp, or a removal where nothing is above. */
+  /* An operation may succeed by repeating the current version if it has an explicit timestamp,
+   * or if it deletes a key that already has the highest possible timestamp. */
   gboolean may_repeat = op->has_timestamp || record->timestamp == G_MAXUINT64;
   SIM_CHECK(sim, sim_record_order(record, sim_floor_record(key, floor)) > (may_repeat ? -1 : 0),
             "%s made @%" G_GUINT64_FORMAT ", not newer than @%" G_GUINT64_FORMAT " before it",
@@ -374,8 +390,9 @@ void sim_check_refused(Sim *sim, SimOp *op) {
                 sim_op_text(op));
     break;
   case QFS_NOT_FOUND:
-    /* The parent may be what is missing: below a directory that comes and goes, and where a loss of
-     * power took a directory that was not yet on stable storage but left what was put into it. */
+    /* The error may refer to a missing parent directory. That is possible in the directory that
+     * the workload removes, and after a power failure that lost a directory but preserved its
+     * files. */
     if (op->key->class != SIM_KEY_CHILD &&
         (sim->power_losses == 0 || strchr(op->key->name, '/') == NULL))
       SIM_CHECK(sim, sim_may_be_absent(op->key, &op->floor, op), "%s although the key was there",
@@ -409,9 +426,10 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   }
 }
 
-/* ---- gets ---- */
+/* ---- Gets ---- */
 
-/* What is not stored is zeros. */
+/* Checks that the record's count of stored bytes covers all nonzero bytes of the value, because
+ * holes read as zeros. */
 static void check_stored(Sim *sim, const SimOp *op, GBytes *data) {
   gsize len, bytes = 0;
   const guint8 *value = g_bytes_get_data(data, &len);
@@ -441,13 +459,14 @@ void sim_check_get(Sim *sim, SimOp *op, gboolean found, GBytes *data) {
     check_stored(sim, op, data);
 }
 
-/* ---- nodes' steps ---- */
+/* ---- Storage steps of nodes ---- */
 
 static gboolean is_in_sync(const Sim *sim, guint node) {
   return sim->coordinator != NULL && qfs_set_has(qfs_coordinator_in_sync(sim->coordinator), node);
 }
 
-/* Also on its way back, until it was wiped: a request that was sent before may arrive then. */
+/* Returns TRUE if the node is evicted. A returning node counts as evicted until it is wiped,
+ * because requests sent earlier may still reach it. */
 static gboolean is_evicted(const Sim *sim, guint node) {
   if (sim->disk[node].given_up)
     return TRUE;
@@ -455,19 +474,19 @@ static gboolean is_evicted(const Sim *sim, guint node) {
          qfs_coordinator_node_state(sim->coordinator, node) == QFS_NODE_STATE_EVICTED;
 }
 
-/* Not before its time; and a copy of any node's files as they are now must show, when it is
- * restored, that it is older than the delete: by the settled operations that it knows of
- * (cluster/replicas/gc/tombstones.c). */
+/* Checks that a tombstone is collected only after its grace period, and only when every node's
+ * durable mark covers it. The store needs that mark to recognise a restored copy of a node as
+ * older than the delete (cluster/replicas/gc/tombstones.c). */
 static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
   gint64 age_ms = sim->greatest_wall_ms - tombstone->attr.ctime_ns / 1000000;
   SIM_CHECK(sim, sim->collect_forced || age_ms >= (gint64)sim->config.tombstone_grace_s * 1000,
             "node %u collected the tombstone %s@%" G_GUINT64_FORMAT " after %" G_GINT64_FORMAT
             " ms, before its grace of %u s was over",
             node, tombstone->key, tombstone->timestamp, age_ms, sim->config.tombstone_grace_s);
-  /* Who is not a member is emptied before he becomes one. */
+  /* Nodes above N are skipped, because they are wiped before they join the store. */
   for (guint i = 1, n = qfs_coordinator_nodes(sim->coordinator); i <= n; i++) {
     g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
-    /* Whose files are damaged is wiped when it is met. */
+    /* A node with damaged files is skipped, because it is wiped when it returns. */
     if (!is_evicted(sim, i) && !sim->disk[i].lost && sim_disk_meta(&sim->disk[i], meta))
       SIM_CHECK(sim, meta->settled >= tombstone->seq,
                 "node %u collected the tombstone %s@%" G_GUINT64_FORMAT
@@ -492,15 +511,16 @@ static gboolean anything_older(Sim *sim, const SimKey *key, const QfsRecord *tom
   return FALSE;
 }
 
-/* A tombstone goes from a node: nothing older may be left anywhere that could bring the key back.
- * Evicted nodes are wiped before they could. */
+/* Checks that no node has an older version that could resurrect the key when this tombstone is
+ * collected. Evicted nodes are exempt, because they are wiped before they return. */
 static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tombstone) {
-  if (sim->loss_accepted) /* an older version may be the newest now */
+  /* After accepted data loss, an older version may be the newest one left. */
+  if (sim->loss_accepted)
     return;
   check_purge_time(sim, node, tombstone);
   for (guint i = 1; i <= sim->nodes_all; i++) {
-    /* What was planted came out of nothing, perhaps since the node was asked: a comparison removes
-     * it. */
+    /* A row that the simulator has planted may have appeared after garbage collection examined
+     * the node. A scrub removes such a row. */
     if (is_evicted(sim, i) || g_hash_table_contains(sim->disk[i].planted, key->name))
       continue;
     g_autoptr(QfsRecord) now = sim_disk_record(&sim->disk[i], key->name);
@@ -529,7 +549,8 @@ static gboolean owns(Sim *sim, guint node, const SimKey *key) {
   return owns_name(sim, node, key->name);
 }
 
-/* What goes from a node that does not own the key must be safe with all who do. */
+/* Checks that all replicas of the key have a row on stable storage before another node removes
+ * its stray copy. */
 static void check_owners_have(Sim *sim, guint node, const SimKey *key, const QfsRecord *old) {
   if (sim_is_leftover(key, old) || sim_is_purged(key, old))
     return;
@@ -561,11 +582,12 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
   gboolean in_sync = is_in_sync(sim, node);
   if (new == NULL && key == NULL &&
       (old->kind == QFS_KIND_TOMBSTONE || !owns_name(sim, node, old->key)))
-    return; /* walk.c looks at what is there in the end */
+    return; /* This key is not in the history. The workload that uses it checks the final state. */
   if (new == NULL && in_sync &&key != NULL && !owns(sim, node, key)) {
     check_owners_have(sim, node, key, old);
     if (old->kind == QFS_KIND_TOMBSTONE && sim->coordinator != NULL && owners_are_gone(sim, key))
-      sim_history_purged(sim, key, old); /* nobody has it any more: nothing older may come back */
+      /* No node has the tombstone any more, so it counts as collected. */
+      sim_history_purged(sim, key, old);
     return;
   }
   if (new == NULL && in_sync &&key != NULL) {
@@ -579,8 +601,8 @@ void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsReco
   }
   if (sim_is_leftover(key, old))
     return;
-  /* The request to collect it may find the node out of S; a returning node also loses tombstones
-   * that nobody acknowledged. */
+  /* A PURGE request may reach a node that has left the in-sync set in the meantime. This case
+   * differs from that of a returning node that drops unacknowledged tombstones. */
   if (new == NULL && key != NULL && old->kind == QFS_KIND_TOMBSTONE && sim->disk[node].collecting &&
       !anything_older(sim, key, old)) {
     if (owns(sim, node, key))
@@ -602,7 +624,8 @@ void sim_check_mended(Sim *sim, guint node, const QfsRecord *old, const QfsRecor
   const SimKey *key = sim_history_find_key(sim->history, old->key);
   SIM_TRACE(sim, "node %u has the row of %s@%" G_GUINT64_FORMAT " mended to @%" G_GUINT64_FORMAT,
             node, old->key, old->timestamp, new != NULL ? new->timestamp : 0);
-  /* What was in flight is sent again. */
+  /* The repaired row only needs to cover the acknowledged version, because writes in flight are
+   * sent again. */
   if (key == NULL || key->acked == NULL || sim->loss_accepted || sim_is_purged(key, key->acked) ||
       sim_is_leftover(key, old))
     return;
@@ -626,9 +649,9 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
             old != NULL ? (int)old->kind : -1, result, wanted);
 }
 
-/* A version that was not settled survives the loss of W-1 of its holders; then nobody who is left
- * may have it, and that the others count is right as long as its key is not available (promise
- * 7). */
+/* Returns TRUE if the key is blocked and no in-sync node has its acknowledged version. That is
+ * legal, because a version that is not yet durable is only guaranteed to survive the loss of W-1
+ * replicas. The other nodes may count as in sync while the key is unavailable. */
 static gboolean may_be_hidden(Sim *sim, const SimKey *key) {
   if (!qfs_coordinator_is_blocked(sim->coordinator, key->name))
     return FALSE;
@@ -657,7 +680,8 @@ void sim_check_whole(Sim *sim, guint node) {
 void sim_check_wipe(Sim *sim, guint node) {
   SIM_TRACE(sim, "node %u is wiped", node);
   SIM_CHECK(sim, !is_in_sync(sim, node), "node %u is in sync but was wiped", node);
-  /* Who was away when keys were given up may have other versions of these (evict.c). */
+  /* After accepted data loss, an intact node may be wiped too. It may have other versions of the
+   * keys that were declared lost while it was unavailable (evict.c). */
   SIM_CHECK(sim, sim->disk[node].rolled_back || sim->loss_accepted,
             "node %u was wiped, but its replica never lost anything", node);
   SIM_CHECK(sim, sim->disk[node].wiped_incarnation != sim->disk[node].wipe_incarnation,

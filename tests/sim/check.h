@@ -1,165 +1,198 @@
-/* check.h - the invariants: what cluster/README.md promises, as code. Each failure ends the run
- * (sim_fail).
+/* check.h - the simulator's checks of the guarantees that the embedded engine gives.
  *
- *   check.c          versions: freshness, invention, acknowledgement, timestamps; steps of nodes
- *   check_content.c  the bytes of a value belong to exactly its version
- *   check_list.c     listings
- *   check_changes.c  what watchers are told
- *   check_final.c    after all faults: owners agree, nothing is owed
- *   linear.c         an independent search for a linear order of each group's history
+ * The guarantees are listed in cluster/README.md. A failed check ends the run through sim_fail.
+ * All checks run on the simulator's only thread. They are divided among these files:
  *
- * Each is checked at the event that can break it: the end of an operation (E), a node's step on its
- * disk (N), the end of a process (P), a node's return (R), rest (Q); and proven by mutations that
- * it catches.
+ *   check.c          versions, acknowledgements, timestamps and the storage steps of nodes
+ *   check_content.c  the bytes that a read returns
+ *   check_list.c     directory listings
+ *   check_changes.c  change notifications
+ *   check_final.c    convergence and garbage collection after all faults have ended
+ *   linear.c         an independent linearizability check for each group of keys
  *
- * - Timestamps are unique and grow in real time; far-future explicit ones do not drag them.
+ * Each invariant is checked at the event that could violate it: the end of an operation (E), a
+ * storage step of a node (N), the end of a process (P), the return of a node (R), or when the
+ * store has become idle (Q). Below each invariant are that letter, the checking functions, and
+ * the deliberate bugs of mutations.txt that the check is known to detect.
+ *
+ * - Timestamps that the store issues are unique and increase in real time. An explicit timestamp
+ *   in the far future does not advance them.
  *       (E) check_issued: timestamps_reused, ceiling_forgotten, clock_follows_wall, clock_dragged
  * - An acknowledged version, or a newer one, is on a write quorum of complete replicas.
  *       (E) check_held_but: ack_below_quorum, ack_counts_joining
- * - It stays there.
+ * - An acknowledged version stays on a write quorum.
  *       (NP) sim_check_still_held: rebase_copies_nothing
- * - It is on stable storage there, when so asked.
+ * - An acknowledged version is on stable storage on a write quorum if the client requested that.
  *       (E) sim_check_durable: sync_not_durable, durable_not_asked
- * - A get is not older than any write acknowledged before it began, and never goes back.
+ * - A get never returns a version older than one that was acknowledged or read before it began.
  *       (E) sim_check_seen: read_joining, read_stand_in, read_unacknowledged, blocked_ignored
- * - It is one that some operation wrote, whole.
- *       (E) sim_check_maker, _content: read_counter_not_checked, chunks_read_anywhere
- * - What was refused is never seen later.
+ * - A get returns one complete version that some operation wrote.
+ *       (E) sim_check_maker, sim_check_content: read_counter_not_checked, chunks_read_anywhere
+ * - A refused change never becomes visible.
  *       (E) sim_check_maker: refused_after_sent
  * - A deleted key stays deleted.
  *       (E) sim_check_seen: purge_with_nodes_away
- * - A tombstone goes when nothing older is left, also after a loss of power, and not before its
- *   grace is over.
- *       (N) check_purge, _purge_time: purge_in_same_epoch, purge_in_grace, purge_before_settled,
- *       purge_without_checks
- * - A superseded outcome names a version at least as new.
+ * - A tombstone is collected only after its grace period, and only when no older version exists
+ *   or could reappear after a power failure.
+ *       (N) check_purge, check_purge_time: purge_in_same_epoch, purge_in_grace,
+ *       purge_before_settled, purge_without_checks
+ * - The answer to a superseded write names a version that is at least as new as the write.
  *       (E) check_superseded: superseded_before_acknowledged
- * - Lines are there whole, once, in order; cells as the latest writer left them.
+ * - Appended lines appear complete, once and in order. Each cell of a patched file has the bytes
+ *   of its latest writer.
  *       (E) sim_check_content: append_at_old_end
- * - Exclusive and conditional changes, renames and removals of directories keep their conditions.
- *       (E) check_precondition, linear: exclusive_ignored, rename_replaces, condition_ignored,
+ * - Exclusive writes, conditional writes, renames and directory removals respect their
+ *   preconditions.
+ *       (E) check_precondition, linear.c: exclusive_ignored, rename_replaces, condition_ignored,
  *       rmdir_full
- * - A listing has what was there throughout, and nothing that was absent throughout.
+ * - A listing contains each key that existed throughout, and no key that was absent throughout.
  *       (E) sim_check_list: list_too_few, list_without_memory
- * - Versions at a replica go down only by force, and only on one that is not in sync.
+ * - A replica goes back to an older version only by a forced write, and only while it is not in
+ *   sync.
  *       (N) sim_check_regress: storage_no_last_writer
- * - A record comes to a node after those of its chunks that are not settled.
+ * - A node receives a record only after all of the record's chunks that are not yet durable.
  *       (N) sim_check_has_chunks: record_before_chunks, chunks_ack_at_one
- * - A value is not given another key, nor written to there, before its chunks are on stable
- *   storage.
+ * - A value is not moved to another key, or written under that key, before its chunks are on
+ *   stable storage.
  *       (E) sim_check_content, sim_walk_check: moved_chunks_not_synced
- * - Merging takes the greater of a total order: it is commutative, associative, idempotent.
+ * - Merging keeps the greater version in a total order, so it is commutative, associative and
+ *   idempotent.
  *       (N) sim_check_merge: ties_reversed, timestamps_signed, tombstone_loses_ties
- * - Epochs, views, generations, ceilings that a node promised do not go back.
+ * - The epoch, view, generation and clock ceiling that a node has stored never decrease.
  *       (N) sim_check_promises: stale_epoch_accepted
- * - A replica is wiped only if it lost something, and once per request.
+ * - A replica is wiped only if it has lost data, and at most once per request.
  *       (N) sim_check_wipe: wipe_repeated
  * - Corrupt bytes never reach a reader.
  *       (E) sim_check_content: storage_record_unchecked, storage_chunk_unchecked
- * - A node that was away or rebuilt counts when it is whole.
+ * - A node that was unavailable or rebuilt counts as in sync only when it has all of its data.
  *       (R) sim_check_whole: amnesia_ignored, catchup_skips_chunks, damage_not_rebuilt
- * - At rest all owners hold the same bytes, on stable storage.
+ * - In an idle store, all replicas of a key have the same bytes on stable storage.
  *       (Q) sim_check_converged: settle_past_flights, storage_log_not_synced
- * - What was settled when the daemon ended is there whatever minority of the nodes is lost.
+ * - Data that was durable when the daemon ended stays available if a tolerated minority of the
+ *   nodes is lost.
  *       (R) sim_faults_check_rest, fail_while_away: rest_forgotten, rest_ends_unheard,
  *       rest_before_settled
- * - At rest no debt is left: intents, rows at nodes that do not own them, tombstones after
- *   collecting.
+ * - An idle store has no intents and no stray rows, and after garbage collection no tombstones.
  *       (Q) wait_for_intents, sim_check_converged, sim_check_collected: intent_sent_again,
  *       tidy_keeps_all, catchup_keeps_intents
- * - Also after N or K changed: exactly K copies.
+ * - An idle store has exactly K copies of each key, even after N or K has changed.
  *       (Q) sim_check_converged: resize_switch_without_move, resize_flights_to_old_holders
- * - What a node that is no owner lets go, all owners have on stable storage.
+ * - A node removes a stray row only when all replicas of the key have it on stable storage.
  *       (N) check_owners_have
- * - Watchers are told of every acknowledged change, once, before its answer, and of nothing else.
+ * - Watchers are notified of each acknowledged change once, before the writer gets its answer,
+ *   and of nothing else.
  *       (E) sim_check_changed, sim_check_told: tell_no_renames, tell_before_quorum
- * - An answer that is still to be trusted is not older than what is known to be there.
+ * - A cached answer that still counts as valid is not older than the newest version that a
+ *   client knows.
  *       (E) sim_trust_ask: tell_before_quorum
- * - The history of every group has a linear order.
+ * - The operations on each group of keys are linearizable.
  *       (Q) sim_check_linear
- * - Files have as many names as they count, all names the same value, and none is left without.
+ * - A file's link count equals its number of names, all its names show the same value, and no
+ *   file is left without a name.
  *       (EQ) linked.c: link_count_stays, link_file_stays, link_not_kept, link_written_over
- * - Every request is answered by its deadline; while nodes are given up and a majority answers,
- *   within twice the time.
+ * - Every request is answered by its deadline. Twice that time is allowed while nodes are being
+ *   removed from the in-sync set and a majority responds.
  *       (E) client.c, directed_slow.c: deadline_ignored
- * - With several hosts every name has its directory, no directory is below itself, and no number is
- *   given twice.
+ * - With several hosts, every name has a parent directory, no directory is its own ancestor, and
+ *   no inode number is issued twice.
  *       (E) hosts_model.c: parent_not_held, ancestors_not_held
  */
 #pragma once
 
 #include "history.h"
 
-/* ---- at the end of operations ---- */
+/* ---- Checks at the end of an operation ---- */
 
+/* Checks the version, timestamp, preconditions and replication of an acknowledged change. */
 void sim_check_acknowledged(Sim *sim, SimOp *op, const QfsRequest *request);
+/* Checks that the error status of a failed change is consistent with the state of its key. */
 void sim_check_refused(Sim *sim, SimOp *op);
+/* Checks the result of a get. `data` is the complete value, or NULL if the value was not read. */
 void sim_check_get(Sim *sim, SimOp *op, gboolean found, GBytes *data);
+/* Checks one page of a directory listing. `more` is TRUE if further pages follow. */
 void sim_check_list(Sim *sim, SimOp *op, GPtrArray *entries, gboolean more);
-/* `record`, or newer, is on stable storage on W replicas. */
+/* Checks that `record` or a newer version is on stable storage on a write quorum. */
 void sim_check_durable(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record);
 
-/* The version `record` (NULL: absent without a tombstone) of `key` was seen by `op`, which began at
- * `floor`. Returns the operation that made it (NULL: not known) and raises the key's floor. */
+/* Checks that `op` was allowed to see version `record` of `key`. `record` is NULL if the key was
+ * absent and had no tombstone. `floor` is the newest version that clients knew when `op` began.
+ * Updates the key's newest known version, and returns the operation that wrote `record`, or NULL
+ * if `record` is NULL. */
 SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
                       const SimFloor *floor);
-/* The operation that made the version; it must be one that may have had an effect. */
+/* Returns the operation that wrote `record`. The run fails if there is no such operation, or if
+ * that operation certainly had no effect. */
 SimOp *sim_check_maker(Sim *sim, const SimOp *op, SimKey *key, const QfsRecord *record);
-/* Could the key have been absent, or existed, at some time since the floor was taken? */
+/* Returns TRUE if the key may have been absent at some time since `floor` was its newest known
+ * version. The operation `except` is ignored. */
 gboolean sim_may_be_absent(const SimKey *key, const SimFloor *floor, const SimOp *except);
+/* Returns TRUE if the key may have existed at some time since `floor` was its newest known
+ * version. The operation `except` is ignored. */
 gboolean sim_may_exist(const SimKey *key, const SimFloor *floor, const SimOp *except);
 
-/* check_content.c: `data` is the value of version `record`; sets op->seen_content. */
+/* Checks that `data` is the value of version `record`. For a value that was written in one
+ * piece, stores the number of the writing operation in op->seen_content. */
 void sim_check_content(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *data);
 
-/* check_changes.c. The coordinator tells of a change. */
+/* Checks a change notification. The coordinator calls this function for every change. */
 void sim_check_changed(const QfsChange *change, gpointer sim);
-/* The change that made `record` of `key` is being acknowledged: it was told. */
+/* Checks that watchers were notified of version `record` before its write was acknowledged. */
 void sim_check_told(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record);
-/* check_trust.c. A client is about to get `key`: what is asked under, for sim_trust_answered, and a
- * check of what need not have been asked. */
+/* Checks that the cached answer for `key` is up to date if it still counts as valid. A client
+ * calls this function before each get. `out` receives the current validity conditions, which the
+ * client later passes to sim_trust_answered. */
 void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out);
+/* Caches the answer of a get, unless the key has changed since the get was submitted. */
 void sim_trust_answered(SimKey *key, const SimTrust *asked, QfsRecord *record);
-/* QfsEngineWatch: `key` changed although nobody asked for it. */
+/* Invalidates the cached answer for `key`. This is the QfsEngineWatch callback, which reports
+ * changes that no client requested. */
 void sim_trust_told(const char *key, gpointer sim);
-/* The daemon is gone, and its watchers with it. */
+/* Forgets which changes were reported to watchers, because the daemon has ended. */
 void sim_check_changes_forget(Sim *sim);
 
-/* ---- at steps of nodes ---- */
+/* ---- Checks at the storage steps of a node ---- */
 
-/* A row goes from `old` down to `new` (NULL: goes away). */
-/* The record was stored there. */
+/* Checks that a node that has just stored `record` also has those of the record's chunks that
+ * are not yet durable. */
 void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record);
-/* A bad row that held `old` gave way to `new` (NULL: to none). */
+/* Checks a repair that replaced a corrupt row, which had version `old`, with version `new`.
+ * `new` is NULL if the repair removed the row. */
 void sim_check_mended(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new);
+/* Checks that the node may replace version `old` with the older version `new`, or remove the row
+ * if `new` is NULL. */
 void sim_check_regress(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,
                        gboolean force);
+/* Checks that the node's replica may be wiped. The node must be out of sync and have lost data,
+ * and one request must not wipe it twice. */
 void sim_check_wipe(Sim *sim, guint node);
-/* `new` met `old` (NULL: none) without force: merging is the greater one of a total order, so it is
- * commutative, associative and idempotent. */
+/* Checks that an unforced write of `new` over `old` kept the greater of the two versions. `old`
+ * is NULL if there was no row. This rule makes merging commutative, associative and idempotent. */
 void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord *new,
                      QfsApplyResult result);
-/* A node has become a member of the in-sync set: it holds all that was acknowledged of the keys
- * that it owns. */
+/* Checks that a node that has joined the in-sync set has every acknowledged version that belongs
+ * on it. */
 void sim_check_whole(Sim *sim, guint node);
-/* The node replaces what it knows of itself. */
+/* Checks that an update of the node's metadata does not lower its epoch, view, generation or
+ * clock ceiling. */
 void sim_check_promises(Sim *sim, guint node, const QfsNodeMeta *old, const QfsNodeMeta *new);
-/* What was acknowledged of `name` (NULL: of every key) is on W replicas. */
+/* Checks that the newest acknowledged version of key `name` is still on a write quorum. Checks
+ * all keys if `name` is NULL. */
 void sim_check_still_held(Sim *sim, const char *name);
-/* `record`, or newer, is on W replicas. */
+/* Checks that `record` or a newer version is on a write quorum. */
 void sim_check_held(Sim *sim, const char *key, const QfsRecord *record);
 
-/* ---- after all faults ---- */
+/* ---- Checks after all faults have ended ---- */
 
-/* Every owner of every key holds the same record and the same bytes; nothing acknowledged is
- * missing. */
+/* Checks that all replicas of each key have the same record and the same bytes, and that no
+ * acknowledged version is missing. */
 void sim_check_converged(Sim *sim);
-/* How many intents some node still has. */
+/* Returns the number of intents on the first node that has any, and stores that node in
+ * `out_node`. Returns 0 if no node has an intent. */
 guint sim_intents_left(Sim *sim, guint *out_node);
-/* No tombstone is left at any node. */
+/* Checks that no node has a tombstone left. */
 void sim_check_collected(Sim *sim);
-/* Every chunk row at every node is needed by some record, and the node is an owner of its
- * object. */
+/* Checks that every stored chunk row is needed by some record and is on one of the replicas of
+ * its object. */
 void sim_check_reclaimed(Sim *sim);
-/* The history of every group has a linear order. */
+/* Checks that the operations on each group of keys are linearizable. */
 void sim_check_linear(Sim *sim);

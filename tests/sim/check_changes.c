@@ -1,12 +1,13 @@
-/* check_changes.c - what watchers are told: each acknowledged change, once, and nothing else. See
- * check.h. */
+/* check_changes.c - checks that watchers are notified of each acknowledged change exactly once,
+ * and of nothing else. */
 #include "check.h"
 
 static gboolean is_told(const SimKey *key, const QfsRecord *record) {
   return g_hash_table_contains(key->told, &record->timestamp);
 }
 
-/* Timestamps name versions, except where explicit ones may tie. */
+/* Records a notification and checks that it is not a duplicate. A timestamp identifies a
+ * version, except on keys with explicit timestamps, which can be equal. */
 static void note_told(Sim *sim, SimKey *key, const QfsRecord *record) {
   SIM_CHECK(sim, key->class == SIM_KEY_STAMPED || !is_told(key, record),
             "%s@%" G_GUINT64_FORMAT " was told twice", record->key, record->timestamp);
@@ -24,7 +25,7 @@ void sim_check_changed(const QfsChange *change, gpointer data) {
             "told of a version of kind %d as of a directory", record->kind);
   SimKey *key = sim_history_find_key(sim->history, record->key);
   if (key == NULL)
-    return; /* a directory that is there from the beginning */
+    return; /* The history does not track this key. */
   key->tellings++;
   note_told(sim, key, record);
   if (change->kind == QFS_CHANGE_RENAME) {
@@ -39,7 +40,8 @@ void sim_check_changed(const QfsChange *change, gpointer data) {
 }
 
 void sim_check_told(Sim *sim, const SimOp *op, const SimKey *key, const QfsRecord *record) {
-  /* The same once more is no change; the first one may have been another life's. */
+  /* Such an operation may repeat an existing version, which causes no notification. The original
+   * version may have been written in an earlier daemon run. */
   if (op->has_timestamp || record->timestamp == G_MAXUINT64)
     return;
   SIM_CHECK(sim, is_told(key, record), "%s was acknowledged and not told", sim_op_text(op));

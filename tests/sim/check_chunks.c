@@ -1,13 +1,17 @@
-/* check_chunks.c - a node that has a record has all its chunk rows that are not settled: after a
- * loss of power it may be the only one with the record (recovery.c, replicated_write.c). Not if the
- * record has another key than its object was made for: its chunks are on stable storage at a quorum
- * before that (moved_chunks.c). See check.h. */
+/* check_chunks.c - checks that a node that stores a record also has those of the record's chunk
+ * rows that are not yet durable.
+ *
+ * This is necessary because the node may be the only one with the record after a power failure
+ * (recovery.c, replicated_write.c). A record whose key differs from the key for which its object
+ * was created is exempt. Its chunks reach stable storage on a quorum before the key changes
+ * (moved_chunks.c).
+ */
 #include "check.h"
 
 #include "cluster/replicas/protocol/placement.h"
 #include "mem_disk.h"
 
-/* The first row of the object at the node; NULL: it has none. */
+/* Returns the first chunk row of the object on this disk, or NULL if there is none. */
 static GTreeNode *first_row(const MemDisk *mem, QfsObjectId object) {
   const QfsChunk probe = {.object = object};
   GTreeNode *at = g_tree_lower_bound(mem->chunks, &probe);
@@ -23,8 +27,8 @@ static GTreeNode *next_row(GTreeNode *at, QfsObjectId object) {
              : NULL;
 }
 
-/* Has the record a newer whole row of this index at the node? Then what is older may be gone
- * elsewhere. */
+/* Returns TRUE if the disk has a newer complete row of the same chunk that belongs to `record`.
+ * In that case, other nodes may already have discarded `row`. */
 static gboolean is_covered(const MemDisk *mem, const QfsChunk *row, const QfsRecord *record) {
   GTreeNode *at = g_tree_upper_bound(mem->chunks, row);
   for (; at != NULL; at = g_tree_node_next(at)) {
@@ -37,7 +41,8 @@ static gboolean is_covered(const MemDisk *mem, const QfsChunk *row, const QfsRec
   return FALSE;
 }
 
-/* Has the node the row, or a newer whole one of its index that the record has? */
+/* Returns TRUE if the disk has `row`, or a newer complete row of the same chunk that belongs to
+ * `record`. */
 static gboolean has_or_newer(const MemDisk *mem, const QfsChunk *row, const QfsRecord *record) {
   for (GTreeNode *at = g_tree_lower_bound(mem->chunks, row); at != NULL;
        at = g_tree_node_next(at)) {
@@ -69,7 +74,7 @@ void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
       !qfs_set_has(qfs_coordinator_chunk_holders(sim->coordinator, record->object), node))
     return;
   const guint64 settled = greatest_settled(sim);
-  /* others may have rows that were discarded */
+  /* Only in-sync nodes are compared, because other nodes may still have discarded rows. */
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->nodes_all; i++) {
     if (i == node || !is_whole(sim, i) || !qfs_set_has(in_sync, i))

@@ -1,12 +1,14 @@
-/* check_content.c - the bytes that a get read are those of exactly the version that it returned.
+/* check_content.c - checks that the bytes that a get has read belong to the version that it
+ * returned.
  *
- * For lines and cells the value is the sum of several operations. Those whose version is known are
- * replayed in version order; those whose outcome is unknown may or may not be there.
+ * A file of appended lines or of overwritten cells is the result of several operations.
+ * Operations with a known version are replayed in version order. The effect of an operation with
+ * an unknown outcome may be present or absent.
  */
 #include "check.h"
 #include "content.h"
 
-/* Does the operation leave nothing of what the key held before? */
+/* Returns TRUE if the operation discards all previous contents of the key. */
 static gboolean clears(const SimOp *op, const SimKey *key) {
   return op->kind == SIM_OP_WRITE || op->kind == SIM_OP_CREATE || sim_op_removes(op, key);
 }
@@ -15,14 +17,15 @@ static gboolean has_version(const SimOp *op) {
   return op->record != NULL && (op->outcome == SIM_APPLIED || op->outcome == SIM_UNKNOWN);
 }
 
-/* Is it certain that `a` is an older version than `b`, both being possible? */
+/* Returns TRUE if operation `a` certainly wrote an older version than `b`, assuming that both
+ * took effect. */
 static gboolean certainly_older(const SimOp *a, const SimOp *b) {
   if (has_version(a) && has_version(b))
     return a->record->timestamp < b->record->timestamp;
   return a->end_us <= b->invoke_us;
 }
 
-/* ---- whole values ---- */
+/* ---- Values that are written in one piece ---- */
 
 static void check_value(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *data) {
   guint writer_id = sim_op_of_ns(record->attr.mtime_ns);
@@ -42,9 +45,10 @@ static void check_value(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *da
   op->seen_content = writer_id;
 }
 
-/* ---- lines ---- */
+/* ---- Files of appended lines ---- */
 
-/* The operations of which lines are there, in order; each line whole, each operation once. */
+/* Returns the operations that wrote the lines in `data`, in file order. Checks that each line is
+ * intact and appears only once. */
 static GPtrArray *parse_lines(Sim *sim, SimOp *op, GBytes *data) {
   GPtrArray *lines = g_ptr_array_new();
   gsize len, at = 0;
@@ -69,7 +73,8 @@ static GPtrArray *parse_lines(Sim *sim, SimOp *op, GBytes *data) {
   return lines;
 }
 
-/* Is there a clearing that explains why `line` is not in version `timestamp`? */
+/* Returns TRUE if an overwrite or delete can explain why `line` is missing from the version with
+ * this timestamp. */
 static gboolean may_be_cleared(const SimKey *key, const SimOp *line, guint64 timestamp) {
   for (guint i = 0; i < key->ops->len; i++) {
     const SimOp *op = g_ptr_array_index(key->ops, i);
@@ -118,9 +123,10 @@ static void check_lines(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *da
   }
 }
 
-/* ---- cells ---- */
+/* ---- Files of cells that are overwritten in place ---- */
 
-/* What `op` leaves in the cell: its number, or 0 for zeros. FALSE: it does not touch it. */
+/* Returns TRUE if `op` changes the cell. `out_id` then receives the operation's number, or 0 if
+ * the operation leaves zeros. */
 static gboolean leaves(const SimOp *op, const SimKey *key, guint cell, guint *out_id) {
   *out_id = 0;
   if (op->kind == SIM_OP_PATCH) {
@@ -136,7 +142,7 @@ static gboolean leaves(const SimOp *op, const SimKey *key, guint cell, guint *ou
 
 static void check_cell(Sim *sim, SimOp *op, guint64 timestamp, guint cell, guint seen) {
   const SimKey *key = op->key;
-  const SimOp *last = NULL; /* the newest certain one that touched it */
+  const SimOp *last = NULL; /* The newest applied operation that changed the cell. */
   guint wanted = 0, id;
   for (guint i = 0; i < key->ops->len; i++) {
     const SimOp *other = g_ptr_array_index(key->ops, i);
@@ -166,7 +172,7 @@ static void check_cells(Sim *sim, SimOp *op, const QfsRecord *record, GBytes *da
     return;
   const guint8 *bytes = g_bytes_get_data(data, NULL);
   for (guint cell = 0; cell < SIM_CELLS_MAX; cell++) {
-    guint seen = 0; /* beyond the end */
+    guint seen = 0; /* A cell beyond the end of the file counts as zeros. */
     if (cell < record->attr.size / SIM_CELL)
       SIM_CHECK(sim, sim_cell_parse(bytes + (gsize)cell * SIM_CELL, cell, &seen),
                 "%s read a torn cell %u", sim_op_text(op), cell);

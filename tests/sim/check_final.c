@@ -1,6 +1,6 @@
-/* check_final.c - after all faults, when the coordinator says that nothing is owed: every owner of
- * every key holds the same record and the same bytes (promise 5). Looks at the disks themselves.
- */
+/* check_final.c - checks the final state after all faults have ended and the coordinator has no
+ * pending work. All replicas of each key must then have the same record and the same bytes.
+ * These checks read the disks directly. */
 #include "check.h"
 #include "linked.h"
 #include "walk.h"
@@ -13,8 +13,7 @@ static gboolean same_encoding(const QfsRecord *a, const QfsRecord *b) {
   return g_bytes_equal(a_bytes, b_bytes) && a->timestamp == b->timestamp;
 }
 
-/* Every chunk that the version needs is at each of the object's owners, with the same bytes; a hole
- * is a hole everywhere. */
+/* Checks that all replicas of the record's object have identical chunks and identical holes. */
 static void check_chunks(Sim *sim, const SimKey *key, const QfsRecord *record) {
   QfsNodeSet owners =
       qfs_placement_holders(record->object.placement, qfs_set_all(sim->nodes_n), sim->replicas_k);
@@ -53,7 +52,8 @@ static void check_owners_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
     if (!qfs_set_has(owners, node))
       continue;
     g_autoptr(QfsRecord) record = sim_disk_record(&sim->disk[node], key->name);
-    if (sim_is_leftover(key, record)) /* left where the removal was lost: counts as nothing */
+    /* A leftover copy of a collected tombstone counts as no row. */
+    if (sim_is_leftover(key, record))
       g_clear_pointer(&record, qfs_record_unref);
     if (have_first)
       SIM_CHECK(
@@ -68,7 +68,7 @@ static void check_owners_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
   *out_record = g_steal_pointer(&first);
 }
 
-/* Settled means: on stable storage at every owner (promise 7). */
+/* Checks that a version that counts as durable is on stable storage on all replicas of its key. */
 static void check_settled(Sim *sim, const SimKey *key, QfsNodeSet owners, const QfsRecord *record) {
   for (guint node = 1; node <= sim->nodes_all; node++) {
     if (!qfs_set_has(owners, node))
@@ -123,7 +123,7 @@ void sim_check_collected(Sim *sim) {
       SIM_CHECK(sim, record == NULL || record->kind != QFS_KIND_TOMBSTONE,
                 "node %u still has the tombstone %s@%" G_GUINT64_FORMAT, node, key->name,
                 record->timestamp);
-      /* What it held for others was handed back before. */
+      /* Rows that a node stored as a stand-in must have been removed by now. */
       SIM_CHECK(sim, record == NULL || qfs_set_has(owners, node),
                 "node %u, no owner, still holds %s@%" G_GUINT64_FORMAT, node, key->name,
                 record->timestamp);
@@ -136,7 +136,7 @@ void sim_check_converged(Sim *sim) {
     check_key(sim, g_ptr_array_index(sim->history->keys, i));
 }
 
-/* ---- chunk rows ---- */
+/* ---- Chunk rows ---- */
 
 static void add_records(Sim *sim, GPtrArray *keys, GPtrArray *records) {
   for (guint i = 0; i < keys->len; i++)
@@ -164,8 +164,8 @@ static GPtrArray *all_records(Sim *sim) {
   return records;
 }
 
-/* Does `record` read the row at this place of the node's rows, or would it if the value were
- * longer? */
+/* Returns TRUE if `record` needs the chunk row at index `at` of `rows`, or would need it if the
+ * value were longer. */
 static gboolean needs(const QfsRecord *record, GPtrArray *rows, guint at) {
   const QfsChunk *row = g_ptr_array_index(rows, at);
   if (!qfs_object_equal(record->object, row->object) || !qfs_record_owns(record, row->version))

@@ -1,13 +1,14 @@
-/* check_list.c - a page of a listing against what is known of each key in it; see check.h (i).
+/* check_list.c - checks one page of a directory listing against the known state of each key.
  *
- * A listing is no snapshot of several keys (readdir(3) is none either): each key is judged alone,
- * by what may have been true of it at some time between the beginning and the end.
+ * Like readdir(3), a listing is not an atomic view of several keys. Each key is therefore
+ * checked separately against the states that it may have had while the listing ran.
  */
 #include "check.h"
 
 #include <string.h>
 
-/* Is `key` a child of the directory whose name sorts into this page? `last` NULL: it has no end. */
+/* Returns TRUE if `key` is in the listed directory and its name lies in the range of this page.
+ * `last` is the page's last name, or NULL if the range has no upper bound. */
 static gboolean is_in_page(const SimKey *key, const SimOp *op, const char *last) {
   gsize dir_len;
   const char *name;
@@ -23,7 +24,8 @@ static gboolean is_version(const QfsRecord *listed, const QfsRecord *whole) {
          listed->attr.atime_ns == whole->attr.atime_ns;
 }
 
-/* A listed record comes without its bytes, and so does not compare; the whole one may be known. */
+/* Checks the version of a listed entry. A listed record lacks its data and cannot be compared
+ * directly, so the check uses the complete record if the history has it. */
 static void check_version(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *entry,
                           const SimFloor *floor) {
   const SimOp *maker = sim_check_maker(sim, op, key, entry);
@@ -34,7 +36,7 @@ static void check_version(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *ent
     sim_check_seen(sim, op, key, before, floor);
   else if (is_version(entry, maker->record))
     sim_check_seen(sim, op, key, maker->record, floor);
-  else /* of versions that differ by when they were read the later one counts */
+  else /* Of two records with the same timestamp, the one with the later atime is newer. */
     SIM_CHECK(sim,
               before == NULL || entry->timestamp > before->timestamp ||
                   (entry->timestamp == before->timestamp &&

@@ -1,12 +1,14 @@
-/* check_trust.c - what a file system may take on trust (QfsEngineOps.stand): the last answer of a
- * GET, as long as the coordinator's stand is the same and no change of the key was told since it
- * was asked for. See check.h.
+/* check_trust.c - checks the rule that lets the filesystem cache the answer of a GET.
  *
- * Nothing is asked: whenever a client is about to get a key, what it could have taken on trust
- * instead is compared with what some client knows to be there. */
+ * An answer stays valid while the coordinator's validity number is unchanged and no change of
+ * the key has been reported since the GET was submitted. The check sends no requests of its own.
+ * Whenever a client is about to get a key, the answer that it could have served from the cache
+ * is compared with the newest version that any client knows.
+ */
 #include "check.h"
 
-/* That a value was read is noted in its record without making a version, and told to nobody. */
+/* Returns TRUE if `record` is older than the newest known version. A difference in the atime
+ * alone is ignored, because an atime update creates no version and no notification. */
 static gboolean is_outdated(const SimKey *key, const QfsRecord *record) {
   const QfsRecord *floor = key->floor;
   if (floor == NULL || sim_is_purged(key, floor))
@@ -33,7 +35,7 @@ void sim_trust_ask(Sim *sim, SimKey *key, SimTrust *out) {
 
 void sim_trust_answered(SimKey *key, const SimTrust *asked, QfsRecord *record) {
   if (asked->validity == 0 || asked->tellings != key->tellings || record == NULL)
-    return; /* it changed meanwhile */
+    return; /* The answer cannot be cached, for example because the key has changed. */
   qfs_record_unref(key->trust.record);
   key->trust = *asked;
   key->trust.record = qfs_record_ref(record);

@@ -1,4 +1,4 @@
-/* client.c - see client.h. */
+/* client.c - implements the simulated client, which turns each operation into requests. */
 #include "client.h"
 
 #include "check.h"
@@ -7,9 +7,11 @@
 
 #include <sys/stat.h>
 
-/* A value that changes under every attempt to read it: the version alone is checked then. */
+/* Maximum number of attempts to read a value that keeps changing. After that, only the version
+ * is checked and not the bytes. */
 #define READ_TRIES 6
-/* Answers may be this late: ticks and completions have their own delay. */
+/* Tolerance for answers after their deadline, because ticks and completions have delays of their
+ * own. */
 #define DEADLINE_SLACK_US (400 * SIM_MS)
 #define TICK_US (20 * SIM_MS)
 
@@ -32,7 +34,7 @@ static void submit(SimClient *client, QfsRequest *request) {
   client->asked_us = sim->now_us;
   gboolean same_run = client->run == sim->run || qfs_object_is_none(client->pinned);
   if (!same_run)
-    client->pinned = (QfsObjectId){0, 0}; /* pins died with the daemon */
+    client->pinned = (QfsObjectId){0, 0}; /* The pin was lost when the daemon ended. */
   client->run = sim->run;
   if (request->type == QFS_REQUEST_GET)
     sim_trust_ask(sim, client->op->key, &client->asked);
@@ -40,7 +42,7 @@ static void submit(SimClient *client, QfsRequest *request) {
     qfs_coordinator_submit(sim->coordinator, request);
     return;
   }
-  request->status = QFS_UNKNOWN; /* the daemon died between two requests of one operation */
+  request->status = QFS_UNKNOWN; /* The daemon ended between two requests of this operation. */
   on_done(request, client);
 }
 
@@ -51,20 +53,21 @@ static void unpin(SimClient *client) {
   client->pinned = (QfsObjectId){0, 0};
 }
 
-/* The operation ends with this answer. */
+/* Ends the current operation with this answer, and frees the answer. */
 static void end(SimClient *client, QfsRequest *answer, GBytes *data) {
   SimOp *op = client->op;
   unpin(client);
   g_clear_pointer(&client->staging, g_bytes_unref);
   client->op = NULL;
   if (client->power_losses != client->sim->power_losses && !sim_op_changes(op))
-    answer->status = QFS_UNKNOWN; /* who was reading went down with the machine */
+    /* The power failure would also have killed the reading process. */
+    answer->status = QFS_UNKNOWN;
   sim_history_end(client->sim, op, answer, data);
   qfs_request_free(answer);
   client->on_idle(client);
 }
 
-/* ---- get ---- */
+/* ---- Gets ---- */
 
 static QfsRequest *request_new(SimClient *client, QfsRequestType type, const char *key) {
   QfsRequest *request = qfs_request_new(type, key, on_done, client);
@@ -77,7 +80,8 @@ static void on_read_on(Sim *sim, gpointer data) {
   submit(client, g_steal_pointer(&client->later));
 }
 
-/* What is said of the value's holes, from its beginning to its end, is compared with its bytes. */
+/* Submits the next SEEK request. The client walks through all holes of the value and compares
+ * them with the bytes that it has read. */
 static void seek_on(SimClient *client) {
   QfsRequest *request = request_new(client, QFS_REQUEST_SEEK, client->op->key->name);
   if (client->seek == SEEK_NOT_YET) {
@@ -99,7 +103,7 @@ static void read_more(SimClient *client) {
     return;
   }
   if (done == record->attr.size) {
-    /* nobody keeps it */
+    /* The bytes need not be copied, because no check keeps a reference to them. */
     g_autoptr(GBytes) data = g_bytes_new_static(client->bytes->data, client->bytes->len);
     end(client, g_steal_pointer(&client->got), data);
     return;
@@ -192,9 +196,10 @@ static void was_read(SimClient *client, QfsRequest *request) {
   end(client, g_steal_pointer(&client->got), NULL);
 }
 
-/* ---- staged write ---- */
+/* ---- Staged writes ---- */
 
-/* Extended attributes say who set them: who created the key, or changed its attributes last. */
+/* Returns extended attributes that contain the operation's number, so that the checks can
+ * identify which operation set them. */
 static GBytes *xattrs_of(const SimOp *op) {
   guint32 id = op->id;
   return g_bytes_new(&id, sizeof id);
@@ -245,7 +250,7 @@ static void on_stage_on(Sim *sim, gpointer data) {
     return;
   }
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, client->op->key->name);
-  request->status = QFS_NO_QUORUM; /* what was staged died with the daemon */
+  request->status = QFS_NO_QUORUM; /* The staged chunks were lost when the daemon ended. */
   end(client, request, NULL);
 }
 
@@ -264,11 +269,13 @@ static void was_staged(SimClient *client, QfsRequest *request) {
   }
   if (sim->coordinator != NULL && client->run == sim->run && !qfs_object_is_none(client->object))
     qfs_coordinator_discard(sim->coordinator, client->object);
-  request->status = QFS_NO_QUORUM; /* nothing was published: certainly without effect */
+  /* No record was published, so the write certainly had no effect. */
+  request->status = QFS_NO_QUORUM;
   end(client, request, NULL);
 }
 
-/* What was certainly not published is of no use to anybody. */
+/* Handles the answer to the final WRITE, and discards the staged chunks if they were certainly
+ * not published. */
 static void was_published(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   gboolean perhaps = request->status == QFS_OK || request->status == QFS_UNKNOWN;
@@ -277,7 +284,7 @@ static void was_published(SimClient *client, QfsRequest *request) {
   end(client, request, NULL);
 }
 
-/* ---- one request ---- */
+/* ---- Operations that need one request ---- */
 
 static GBytes *bytes_of(const SimOp *op) {
   switch (op->kind) {
@@ -397,9 +404,10 @@ static QfsRequest *first_request(SimClient *client, const SimOp *op) {
   g_assert_not_reached();
 }
 
-/* A majority has answered lately, if only pings to who owes nothing. */
+/* Returns TRUE if a majority of the nodes has recently sent a reply. Replies to the pings that
+ * idle nodes receive count too. */
 static gboolean majority_answers(const Sim *sim) {
-  if (sim->coordinator == NULL) /* it was killed meanwhile */
+  if (sim->coordinator == NULL) /* The daemon has been killed in the meantime. */
     return TRUE;
   const guint nodes = qfs_coordinator_nodes(sim->coordinator);
   const gint64 lately_us = (gint64)sim->config.timeout_ms * SIM_MS * 3 / 2 + DEADLINE_SLACK_US;
@@ -409,8 +417,9 @@ static gboolean majority_answers(const Sim *sim) {
   return answering >= nodes / 2 + 1;
 }
 
-/* Its deadline, or as much again while nodes are given up; not so when a majority can't be reached.
- * Disks that hang are waited for, and so is a majority that is slow. */
+/* Checks that a request was answered by its deadline. Twice the timeout is allowed while
+ * unresponsive nodes are being removed from the in-sync set, provided that a majority responds.
+ * Time during which disks hung or nodes were slow is not counted. */
 static void check_in_time(const SimClient *client) {
   Sim *sim = client->sim;
   const gint64 timeout_us = (gint64)sim->config.timeout_ms * SIM_MS;

@@ -1,11 +1,12 @@
-/* client.h - one client: carries out one operation at a time, in as many requests as it takes.
+/* client.h - a simulated client that runs one operation at a time.
  *
- * Owns: the requests of an operation and what was read so far. Leaves to others: which operation
- * (workload.c, scenario.c), judging the answer (history.c).
+ * The client owns the requests of its current operation and the bytes read so far. workload.c
+ * and scenario.c choose the operations, and history.c checks the answers.
  *
- * A get is GET and then READs until the value is whole (again from GET when parts of it were
- * overwritten meanwhile); a staged write is STAGEs and then one WRITE; everything else is one
- * request. Every request must be answered by its deadline.
+ * A get is one GET request followed by READ requests until the value is complete. It restarts if
+ * part of the value is overwritten in between. A staged write is a series of STAGE requests
+ * followed by one WRITE. Every other operation is one request. The run fails if a request is not
+ * answered by its deadline. Clients run on the simulator's only thread.
  */
 #pragma once
 
@@ -17,30 +18,32 @@ typedef struct SimClient SimClient;
 struct SimClient {
   Sim *sim;
   guint id;
-  SimOp *op; /* NULL: idle */
+  SimOp *op; /* The current operation, or NULL if the client is idle. */
   void (*on_idle)(SimClient *client);
-  gint64 asked_us;    /* when the request under way was submitted */
-  SimTrust asked;     /* GET */
-  guint run;          /* life of the daemon that it was submitted to */
-  guint power_losses; /* of the machine, when the operation began */
+  gint64 asked_us;    /* Time at which the pending request was submitted. */
+  SimTrust asked;     /* Conditions for caching the answer of the pending GET. */
+  guint run;          /* Run of the daemon that received the pending request. */
+  guint power_losses; /* Number of power failures before the current operation began. */
 
-  QfsRequest *got; /* the answered GET, while its value is being read */
+  QfsRequest *got; /* The answered GET request whose value is being read. */
   QfsObjectId pinned;
   GByteArray *bytes;
   guint tries;
-  gboolean slow;     /* takes its time between reads */
-  QfsRequest *later; /* the next of them */
-  SimSeek seek;      /* where its bytes end and begin, after it was read */
+  gboolean slow;     /* TRUE if the client pauses between the requests of this operation. */
+  QfsRequest *later; /* The READ request to submit after the current pause. */
+  SimSeek seek;      /* Progress of the search for holes that may follow a complete read. */
   guint64 sought;
 
-  GBytes *staging; /* value that is being staged */
+  GBytes *staging; /* The value that is being staged. */
   gsize staged;
   QfsObjectId object;
 };
 
+/* Initialises an idle client. The client calls `on_idle` whenever an operation has ended. */
 void sim_client_init(SimClient *client, Sim *sim, guint id, void (*on_idle)(SimClient *client));
+/* Frees the client's requests and buffers. */
 void sim_client_clear(SimClient *client);
 
-/* Starts `op`, fresh from sim_history_begin and filled in. `staged`: a WRITE goes by way of STAGE.
- */
+/* Starts `op`, which the caller has created with sim_history_begin and filled in. The client
+ * must be idle. If `staged` is TRUE, a write stages its chunks first and then publishes them. */
 void sim_client_run(SimClient *client, SimOp *op, gboolean staged);

@@ -1,4 +1,4 @@
-/* content.c - see content.h. */
+/* content.c - generates and verifies test data that identifies the operation that wrote it. */
 #include "content.h"
 
 #include "random.h"
@@ -16,7 +16,7 @@ static void fill(guint8 *out, gsize len, guint64 key) {
   memcpy(out + at, &last, len - at);
 }
 
-/* Is it what fill() makes? */
+/* Returns TRUE if `data` is the byte sequence that fill() generates for `key`. */
 static gboolean is_filled(const guint8 *data, gsize len, guint64 key) {
   SimRandom random = {.state = key};
   gsize at = 0;
@@ -32,7 +32,7 @@ static gboolean is_filled(const guint8 *data, gsize len, guint64 key) {
 
 /* ---- values ---- */
 
-/* Returns how much of the value it is. */
+/* Formats the header of a value and returns how many of its bytes fit into the value. */
 static gsize value_head(char head[SIM_VALUE_MIN + 1], guint op, gsize size) {
   int len = g_snprintf(head, SIM_VALUE_MIN + 1, "v%u:%" G_GSIZE_FORMAT ":", op, size);
   return MIN(size, (gsize)len);
@@ -60,14 +60,15 @@ gboolean sim_value_is(GBytes *data, guint op, gsize size) {
 
 #define LETTERS 26
 
-/* The letters at `at` and behind it, at most LETTERS and up to the end. */
+/* Points `out` at the filler letters for offset `at` of a line, and returns their number. It
+ * returns at most LETTERS letters and stops at offset `end`. */
 static gsize letters(guint op, gsize at, gsize end, const char **out) {
   static const char alphabet[] = "abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyz";
   *out = alphabet + (op * 7 + at) % LETTERS;
   return MIN(end - at, LETTERS);
 }
 
-/* The head is shorter than any line. */
+/* Formats the header of a line and returns its length, which is less than that of any line. */
 static gsize line_head(char head[24], guint op, gsize size) {
   return (gsize)g_snprintf(head, 24, "%u:%" G_GSIZE_FORMAT " ", op, size);
 }

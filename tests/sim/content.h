@@ -1,10 +1,16 @@
-/* content.h - bytes that say who wrote them, so that a reader can tell a whole value from a mixed
- * one.
+/* content.h - test data that identifies the operation that wrote it.
  *
- * Three shapes, each a pure function of the number of the operation that wrote it (and a size):
- *   value  "v<op>:<size>:" and pseudo-random bytes; sizes below SIM_VALUE_MIN only hold part of the
- * head line   "<op>:<length> " and letters, ending in a newline cell   SIM_CELL bytes for one place
- * of a patched value; all zeros: nobody wrote there
+ * A reader can use this data to distinguish a complete value from a mixture of several writes.
+ * There are three formats:
+ *
+ * - A value is "v<op>:<size>:" followed by pseudo-random bytes. A value smaller than
+ *   SIM_VALUE_MIN may contain only part of this header.
+ * - A line is "<op>:<length> " followed by letters and a newline.
+ * - A cell is SIM_CELL bytes at a fixed position in a file that is overwritten in place. A cell
+ *   that was never written contains zeros.
+ *
+ * The bytes depend only on the operation's number and on the size or position. All functions are
+ * pure, and the caller owns each returned GBytes.
  */
 #pragma once
 
@@ -14,16 +20,19 @@
 #define SIM_CELL 1000
 #define SIM_CELLS_MAX 300
 
+/* Returns the value of `size` bytes that operation `op` writes. */
 GBytes *sim_value_bytes(guint op, gsize size);
-/* Is `data` exactly the value of operation `op`? */
+/* Returns TRUE if `data` is exactly the value of `size` bytes that operation `op` writes. */
 gboolean sim_value_is(GBytes *data, guint op, gsize size);
 
-/* A line of `size` bytes (at least 24) with its newline. */
+/* Returns the line that operation `op` writes. `size` includes the newline and is at least 24. */
 GBytes *sim_line_bytes(guint op, gsize size);
-/* Reads the line at *at and moves past it; FALSE: not a whole line as somebody wrote it. */
+/* Parses the line at offset *at, stores the number of its writer in `out_op` and advances *at.
+ * Returns FALSE if the bytes are not a complete, intact line. */
 gboolean sim_line_parse(const guint8 *data, gsize len, gsize *at, guint *out_op);
 
-/* Cells first .. first+count-1 as operation `op` writes them. */
+/* Returns the bytes that operation `op` writes to `count` cells, starting at cell `first`. */
 GBytes *sim_cell_bytes(guint op, guint first, guint count);
-/* Who wrote the cell (0: nobody, zeros); FALSE: torn. */
+/* Stores in `out_op` the number of the operation that wrote the cell, or 0 if the cell contains
+ * zeros. Returns FALSE if the cell is torn. */
 gboolean sim_cell_parse(const guint8 *data, guint cell, guint *out_op);

@@ -1,5 +1,5 @@
-/* daemon.c - lives and deaths: the daemon (coordinator and all nodes at once) and single node
- * processes. */
+/* daemon.c - starts and ends the simulated daemon, which comprises the coordinator and all
+ * nodes, and single node processes. */
 #include "check.h"
 #include "history.h"
 #include "sim.h"
@@ -8,7 +8,7 @@
 
 /* ---- node processes ---- */
 
-/* What the coordinator hears when a process has ended. */
+/* The notification that the coordinator receives when a node process has ended. */
 typedef struct {
   guint number;
   guint64 incarnation;
@@ -36,7 +36,7 @@ static void close_node(SimNode *node) {
   node->started = FALSE;
 }
 
-/* Ends the process and lets the coordinator know, once per process. */
+/* Ends the node's process if it is running, and schedules a notification of the coordinator. */
 static void end_node(Sim *sim, SimNode *node, const char *reason) {
   if (!node->started)
     return;
@@ -57,7 +57,7 @@ static void on_node_opens(Sim *sim, gpointer data) {
   guint number = GPOINTER_TO_UINT(data);
   SimNode *node = &sim->node[number];
   if (!node->started || node->node != NULL)
-    return; /* stopped meanwhile */
+    return; /* The node was stopped or opened in the meantime. */
   g_autoptr(GError) error = NULL;
   node->node = try_open(sim, node, &error);
   if (g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
@@ -139,7 +139,7 @@ static void on_node_removed(Sim *sim, gpointer data) {
   SIM_TRACE(sim, "node %u is removed", stop->number);
   close_node(node);
   sim_disk_damage(disk, SIM_DAMAGE_DELETE);
-  disk->lost = FALSE; /* nothing of it is missed */
+  disk->lost = FALSE; /* The node has left the store, so its data does not count as lost. */
   disk->rolled_back = TRUE;
   node->started = TRUE;
   node->process = stop->process;
@@ -166,7 +166,8 @@ void sim_node_crash(Sim *sim, guint number, const char *reason) {
 
 /* ---- the daemon ---- */
 
-/* All nodes above N are gone: store.conf forgets them. */
+/* Called when all nodes above N have been removed. Models the update of the node count in
+ * store.conf. */
 static void on_resized(gpointer data) {
   Sim *sim = data;
   sim->config.nodes = sim->asked_n;
@@ -179,8 +180,8 @@ static void on_resize(Sim *sim, gpointer unused) {
   qfs_coordinator_resize(sim->coordinator, sim->nodes_n, sim->replicas_k);
 }
 
-/* What the daemon does once it serves: store.conf is written, which may take a while, with every
- * node that may be opened from now on. */
+/* Waits until the store serves requests and then requests the desired N and K. The random delay
+ * models the real daemon, which first adds all new nodes to store.conf. */
 static void on_may_resize(Sim *sim, gpointer unused) {
   const gboolean serves = qfs_coordinator_is_serving(sim->coordinator);
   gint64 us = SIM_MS;
@@ -193,7 +194,8 @@ static void on_may_resize(Sim *sim, gpointer unused) {
 void sim_daemon_resize(Sim *sim, guint nodes, guint replicas) {
   SIM_TRACE(sim, "the store is to have %u nodes and %u replicas", nodes, replicas);
   for (guint i = MIN(nodes, sim->nodes_n) + 1; i <= sim->nodes_all; i++)
-    sim->disk[i].rolled_back = sim->disk[i].fresh = TRUE; /* what it has, if anything, is to go */
+    /* Any data on a node that joins or leaves the store may be wiped. */
+    sim->disk[i].rolled_back = sim->disk[i].fresh = TRUE;
   sim->nodes_n = nodes;
   sim->replicas_k = replicas;
   sim->former_n = MIN(sim->former_n, nodes);
@@ -204,7 +206,7 @@ void sim_daemon_start(Sim *sim, gboolean create) {
   g_assert(sim->coordinator == NULL);
   sim->config.create = create;
   if (!create)
-    sim->config.replicas = 1; /* not asked for */
+    sim->config.replicas = 1; /* An existing store ignores this setting and uses its stored K. */
   sim->config.changed = sim_check_changed;
   sim->config.changed_data = sim;
   sim->config.watch = sim_trust_told;
@@ -214,7 +216,7 @@ void sim_daemon_start(Sim *sim, gboolean create) {
   sim->run++;
   sim->wake_us = G_MAXINT64;
   sim->wake_id++;
-  for (guint i = 1; i <= sim->nodes_all; i++) /* incarnations are counted anew */
+  for (guint i = 1; i <= sim->nodes_all; i++) /* Incarnation numbers restart in each daemon run. */
     sim->disk[i].wiped_incarnation = 0, sim->disk[i].given_up = FALSE;
   SIM_TRACE(sim, "daemon starts, life %u", sim->run);
   sim->coordinator = qfs_coordinator_new(&sim->env, &sim->config);
@@ -239,7 +241,8 @@ void sim_daemon_kill(Sim *sim) {
   add_counts(sim);
   SIM_TRACE(sim, "daemon is killed");
   sim->result->crashes++;
-  /* What freeing emits is bound to the life that ends here, and so never happens. */
+  /* Events that the coordinator schedules while it is freed belong to the run that ends here, so
+   * they are discarded. */
   g_clear_pointer(&sim->coordinator, qfs_coordinator_free);
   sim_check_changes_forget(sim);
   for (guint i = 1; i <= sim->nodes_all; i++) {
@@ -259,7 +262,7 @@ void sim_daemon_lose_power(Sim *sim) {
     sim->first_power_loss_us = sim->now_us;
   for (guint i = 1; i <= sim->nodes_all; i++)
     sim_disk_lose_power(&sim->disk[i]);
-  /* A machine that boots anew counts from near zero. */
+  /* After a reboot, the monotonic clock restarts near zero. */
   sim->monotonic_base_us = sim->now_us - sim_random_range(&sim->random, 0, SIM_SECOND);
   sim_history_power_lost(sim);
 }

@@ -1,7 +1,8 @@
-/* directed.c - scenarios that are written out, step by step (hand.h): what random faults meet too
- * rarely to be relied on.
+/* directed.c - registers and runs the scripted scenarios, which cover situations that random
+ * faults produce too rarely (see hand.h).
  *
- * Each is a test point of its own; the first one that fails ends the process. */
+ * Each scenario is a separate test point. The first failure ends the process.
+ */
 #include "hand.h"
 
 static const char *requested_path;
@@ -37,7 +38,8 @@ int hand_run_directed(char *program, char *path, gboolean tap, gboolean list) {
   directed_listing_add();
   directed_storage_add();
   directed_hosts_add();
-  if (path != NULL || list) /* they take longer, and are a test of their own */
+  /* The etcd simulations are slow, so they run only on request, as a separate test. */
+  if (path != NULL || list)
     directed_etcd_add();
   return g_test_run();
 }

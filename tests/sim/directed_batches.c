@@ -1,12 +1,12 @@
-/* directed_batches.c - a batch is all or nothing, whoever is left of those who had a part of it
- * (atomic_batch.c, replicated_write.c). */
+/* directed_batches.c - tests that a transaction on several keys is atomic, whichever of its
+ * nodes keep their data in a failure (atomic_batch.c, replicated_write.c). */
 #include "hand.h"
 
 #include <string.h>
 
 #define ONLY(node) QFS_NODE_BIT(node)
 
-/* ---- who lacks the intent ---- */
+/* ---- A node lacks the intent ---- */
 
 static gboolean has_row(Hand *hand, guint node, const char *key, QfsKind kind) {
   const QfsRecord *row = hand_row(hand, node, key);
@@ -28,8 +28,9 @@ static void assert_moved_or_not(Hand *hand, const char *from, const char *to) {
 }
 
 static void test_commit(void) {
-  /* Node 1 misses the intent. What the batch took from a key there is not all that a loss of power
-   * leaves of it. */
+  /* Node 1 misses the intent of a rename, and is the only node that keeps its unsynced data in a
+   * power failure. The file must end up under exactly one name, so node 1 must not have deleted
+   * the source without the intent. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from =
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
@@ -48,8 +49,9 @@ static void test_commit(void) {
 }
 
 static void test_write_after(void) {
-  /* The same of a name of a file with two: what is written over the name is not all that is left of
-   * the batch. */
+  /* Node 3 misses the removal of a hard link, and a new file is then written under that name.
+   * Only node 3 keeps its unsynced data in a power failure. The old file's link count must still
+   * match its names. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "name", "old"), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "name", "other"), ==, QFS_OK);
@@ -68,8 +70,8 @@ static void test_write_after(void) {
 }
 
 static void test_another_part(void) {
-  /* Node 4 has acknowledged its part of a batch, the new name. Then it takes the old name over from
-   * node 3: it has to get that part, too. */
+  /* Node 4 has acknowledged its part of a rename, which is the new name. It then replaces node 3
+   * as a replica of the old name, and must receive that part too. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from = hand_key_with_next(hand, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = hand_key(hand, "to", NODES(1, 4, 5));
@@ -87,8 +89,8 @@ static void test_another_part(void) {
 }
 
 static void test_told_again(void) {
-  /* A round of settling begins when all have their part of the batch. Then node 4 takes over from
-   * node 3, which has not answered: the intent stays until it, too, has its part. */
+  /* A sync round starts after all replicas have their parts of a rename. Node 3 fails without
+   * answering, and node 4 replaces it. The intent must be kept until node 4 has its part too. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from = hand_key_with_next(hand, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = hand_key(hand, "to", NODES(1, 2, 5));
@@ -116,8 +118,8 @@ static void test_told_again(void) {
 }
 
 static void test_copied(void) {
-  /* Node 1 returns after the batch was carried out, and is given its half of it: with the intent,
-   * while that counts. */
+  /* Node 1 returns after a rename has been applied, and copies its half during catch-up. It must
+   * receive the intent too, so that the rename stays atomic in a power failure. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from =
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
@@ -143,8 +145,8 @@ static gboolean is_synced_1(Hand *hand, gconstpointer before) {
 }
 
 static void test_kept(void) {
-  /* Node 1 is catching up, and is told of a batch; its process ends, and it catches up once more.
-   * It is given its part of the batch, and keeps the intent while that is not settled. */
+  /* Node 1 receives the intent of a rename while it is catching up. It then crashes, catches up
+   * again and receives its part. It must keep the intent until the rename is durable. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from =
       hand_key(hand, "from", QFS_NODE_BIT(1) | QFS_NODE_BIT(2) | QFS_NODE_BIT(3));
@@ -154,7 +156,7 @@ static void test_kept(void) {
   hand_take_away(hand, 1);
   hand_settle(hand, qfs_set_all(5) & ~ONLY(1));
   for (guint i = 1; i <= 5; i++)
-    /* nothing is on stable storage from here on, and it does not come to its end */
+    /* From now on nothing reaches stable storage, so the catch-up cannot finish. */
     hand_lose(hand, i, HAND_TYPE(SYNC));
   guint before = hand->sent[1][QFS_MESSAGE_SYNC];
   hand->away = 0;
@@ -178,7 +180,7 @@ static void test_kept(void) {
   hand_free(hand);
 }
 
-/* ---- intents of batches that are over ---- */
+/* ---- Intents of finished transactions ---- */
 
 static gboolean no_intents(Hand *hand, gconstpointer unused) {
   for (guint i = 1; i <= hand->nodes; i++)
@@ -188,7 +190,8 @@ static gboolean no_intents(Hand *hand, gconstpointer unused) {
 }
 
 static void test_late_intent(void) {
-  /* A copy of the intent arrives at node 3 when the batch is over and forgotten. */
+  /* A duplicate of an intent reaches node 3 after the rename has finished and its intents have
+   * been removed. The node must not store the duplicate. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "from", "value"), ==, QFS_OK);
   hand_keep(hand, 3, QFS_MESSAGE_INTENT);
@@ -203,9 +206,9 @@ static void test_late_intent(void) {
 }
 
 static void test_intent_again(void) {
-  /* A write that waits for space at node 2 keeps all that follows from being settled. A batch is
-   * over all the same when node 1 returns, which is to hold one of its keys: it is not told of the
-   * batch any more. */
+  /* A write that waits for disk space on node 2 keeps the durable mark from advancing. A later
+   * rename nevertheless finishes. When node 1 returns as a replica of one of its keys, it must
+   * not be sent the intent again. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *waits = hand_key(hand, "waits", ONLY(2) | ONLY(3) | ONLY(5));
   g_autofree char *from = hand_key_with_next(hand, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
@@ -236,8 +239,9 @@ static gboolean was_asked_for_intents_1(Hand *hand, gconstpointer before) {
 }
 
 static void test_removal_missed(void) {
-  /* Nothing is settled, as above. Node 1 misses the removal of the intent, and crashes. When it
-   * returns, the commit is under way again, to node 5 that stood in for it. */
+  /* A full disk keeps the durable mark from advancing. Node 1 misses the removal of an intent
+   * and crashes. When it returns, the commit is being sent again to its stand-in, node 5. All
+   * intents must eventually be removed. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *waits = hand_key(hand, "waits", ONLY(2) | ONLY(3) | ONLY(5));
   g_autofree char *from = hand_key_with_next(hand, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
@@ -267,15 +271,15 @@ static void test_removal_missed(void) {
   hand_free(hand);
 }
 
-/* ---- who lacks the chunks ---- */
+/* ---- A node lacks the chunks ---- */
 
 static gboolean scanned(Hand *hand, gconstpointer from) {
   return hand->sent[2][QFS_MESSAGE_SCAN_RECORDS] > GPOINTER_TO_UINT(from);
 }
 
 static void test_copied_value(void) {
-  /* A value is written while node 1 is about to be given copies of records, and its chunks are lost
-   * on the way there. */
+  /* A large value is written just before node 1 copies records during catch-up, and the chunks
+   * sent to node 1 are lost. After a power failure, the value must be complete or absent. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
   hand_take_away(hand, 1);
@@ -284,7 +288,7 @@ static void test_copied_value(void) {
   hand_lose(hand, 2, HAND_TYPE(SCAN_RECORDS));
   hand->away = 0;
   hand_run_until(hand, scanned, GUINT_TO_POINTER(before));
-  /* it does not come to its end meanwhile */
+  /* Dropping SYNC requests keeps the catch-up from finishing. */
   hand_lose(hand, 1, HAND_TYPE(CHUNKS) | HAND_TYPE(SYNC));
   g_assert_cmpint(hand_put(hand, "big", value), ==, QFS_OK);
   hand_lose(hand, 2, 0);
@@ -299,9 +303,9 @@ static void test_copied_value(void) {
 }
 
 static void test_put_back(void) {
-  /* Node 1 alone has a version of the far future that nobody acknowledged. It returns while a large
-   * value is not settled, which is to take the place of that: not before its chunks, which are lost
-   * on the way. */
+  /* Only node 1 has an unacknowledged version with a far-future timestamp. It returns while a
+   * large value that must replace that version is not yet durable, and the value's chunks are
+   * lost in transit. Node 1 must not store the new record before its chunks. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
@@ -325,7 +329,8 @@ static void test_put_back(void) {
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
   hand_lose(hand, 1, HAND_TYPE(CHUNKS));
   hand_run(hand, 100000);
-  g_assert_nonnull(hand_row(hand, 1, "key")); /* nothing is missing there, whatever happens now */
+  /* Node 1 must keep a row for the key while it waits for the chunks. */
+  g_assert_nonnull(hand_row(hand, 1, "key"));
   hand_lose(hand, 1, 0);
   hand_lose_power(hand, ONLY(1));
   g_assert_true(hand_start(hand));
@@ -345,7 +350,8 @@ static QfsNodeSet holders_of_file(Hand *hand, const char *name) {
   return holders;
 }
 
-/* A name of a file with two that is kept by a node that the name's own value would not be at. */
+/* Creates a file with two hard links, whose shared record has a replica outside the replicas of
+ * the returned name. `out_elsewhere` receives those outside nodes. */
 static char *name_of_file_elsewhere(Hand *hand, QfsNodeSet *out_elsewhere) {
   for (guint i = 0;; i++) {
     g_autofree char *prefix = g_strdup_printf("name%u-", i), *other = g_strdup_printf("other%u", i);
@@ -361,8 +367,9 @@ static char *name_of_file_elsewhere(Hand *hand, QfsNodeSet *out_elsewhere) {
 }
 
 static void test_staged(void) {
-  /* A large value that was staged under a name is published where the name leads. Only who has no
-   * chunks of it is left. */
+  /* A large value is staged under a hard link and published in the linked file. Only nodes
+   * without its chunks keep their unsynced data in a power failure. The file must then have the
+   * old value or the complete new one. */
   Hand *hand = hand_new(5, 3);
   QfsNodeSet elsewhere;
   g_autofree char *value = g_strnfill(200000, 'v'),
@@ -388,7 +395,7 @@ static void test_staged(void) {
   hand_free(hand);
 }
 
-/* ---- what an intent carries ---- */
+/* ---- Earlier transactions that an intent includes ---- */
 
 static QfsNodeSet owners_of_file(Hand *hand, const char *name) {
   QfsNodeSet holders = qfs_coordinator_holders(hand->coordinator, name);
@@ -398,9 +405,9 @@ static QfsNodeSet owners_of_file(Hand *hand, const char *name) {
 }
 
 static void test_carried(void) {
-  /* A name is taken from one file and given to another. Of all who have a part of that a loss of
-   * power leaves those that know of the second step only: carried out from there, it does not leave
-   * the first file with a name too much. */
+  /* A name is unlinked from one file and linked to another. Only nodes that took part in the
+   * second step alone keep their unsynced data in a power failure. Recovery from their intent
+   * must leave both link counts correct. */
   Hand *hand = hand_new(6, 3);
   guint tried = 0;
   for (guint i = 0; tried == 0 && i < 50; i++) {
@@ -430,8 +437,10 @@ static void test_carried(void) {
 }
 
 static void test_carried_chain(void) {
-  /* Two names are taken from a file, and the second is given to another file. The second removal
-   * carries nothing, for its nodes have the first. The link goes to a node that knows of neither. */
+  /* Two names are unlinked from a file, and the second is then linked to another file. The
+   * second unlink does not include the first, because its nodes already have it. The link
+   * reaches a node that knows of neither. After a power failure, the first file's link count
+   * must be correct. */
   Hand *hand = hand_new(6, 3);
   guint tried = 0;
   for (guint i = 0; tried == 0 && i < 200; i++) {
@@ -466,8 +475,8 @@ static void test_carried_chain(void) {
 
 /* ---- refused for lack of space ---- */
 
-/* Something is refused at full nodes while an earlier append is on its way: what comes next builds
- * on that append. */
+/* Full disks refuse the request `refused` while an earlier append to the same key is in flight.
+ * The next append must still build on the earlier one. */
 static void check_refused(QfsRequest *refused) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "log", "a"), ==, QFS_OK);
@@ -496,7 +505,8 @@ static void test_refused_batch(void) {
 }
 
 static void test_many_names(void) {
-  /* Each link of a file carries those that are not settled: that they are many makes none dear. */
+  /* The intent of a link includes the file's earlier links that are not yet durable. Intents
+   * must stay small even if a file gets 1000 links in quick succession. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "file", "v"), ==, QFS_OK);
   for (guint i = 0; i < 1000; i++) {
@@ -519,8 +529,8 @@ static QfsStatus set_attributes(Hand *hand, const char *key, const char *attribu
   return hand_wait(hand, request);
 }
 
-/* On full disks a value is emptied, or gets fewer attributes, like a delete. More of them take
- * room, also of an empty value. */
+/* Like deletes, shrinking a value or its extended attributes must succeed on full disks. Growing
+ * either must fail, even if the value is empty. */
 static void test_makes_room(void) {
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "empty", ""), ==, QFS_OK);

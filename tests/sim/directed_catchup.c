@@ -1,4 +1,4 @@
-/* directed_catchup.c - a node returns while much is not settled; a listing while a node lags
+/* directed_catchup.c - tests the catch-up of returning nodes, and listings while a node lags
  * (catchup.c, cluster/replicas/requests/list.c). */
 #include "hand.h"
 
@@ -23,8 +23,8 @@ static gboolean has_first(Hand *hand, gconstpointer unused) {
 }
 
 static void test_much_missed(void) {
-  /* Node 1 missed more than fits into one page, and nothing of it is settled yet when it
-   * returns. */
+  /* Node 1 has missed more writes than fit into one page, and none of them is durable when it
+   * returns. It must have all of them as soon as it is in sync. */
   Hand *hand = hand_new(3, 3);
   QfsRequest *request[N_KEYS];
   hand_take_away(hand, 1);
@@ -39,13 +39,15 @@ static void test_much_missed(void) {
   }
   for (guint i = 0; i < N_KEYS; i++)
     g_assert_cmpint(hand_wait(hand, request[i]), ==, QFS_OK);
-  hand_lose(hand, 1, HAND_TYPE(SYNC)); /* all is settled before it comes to its end */
+  /* Delay the end of the catch-up until all writes are durable. */
+  hand_lose(hand, 1, HAND_TYPE(SYNC));
   hand_run_until(hand, has_first, NULL);
   hand_lose(hand, 2, 0);
   hand_run_until(hand, is_settled_at_2, NULL);
   hand_run(hand, 10000);
   hand_lose(hand, 1, 0);
-  hand_run_until(hand, is_with, GUINT_TO_POINTER(1)); /* at once, before all are compared */
+  /* Check immediately, before a scrub could fill in missing rows. */
+  hand_run_until(hand, is_with, GUINT_TO_POINTER(1));
   for (guint i = 0; i < N_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_nonnull(hand_row(hand, 1, key));
@@ -68,8 +70,8 @@ static gboolean lists(Hand *hand, const char *dir, const char *key) {
 }
 
 static void test_listing(void) {
-  /* Each node in turn misses what was acknowledged, and then a delete: a listing shows neither too
-   * little nor too much. */
+  /* Each node in turn misses an acknowledged write and then a delete. A listing must show the
+   * key after the write and omit it after the delete. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *dir = qfs_dir_text(hand_number("dir"));
   g_assert_cmpint(hand_mkdir(hand, "dir"), ==, QFS_OK);
@@ -89,7 +91,8 @@ static void test_listing(void) {
   hand_free(hand);
 }
 
-/* Nodes 1 and 2 missed something, and are on their way back. */
+/* Returns a store in which nodes 1 and 2 have missed many writes and are starting to catch up.
+ * The other nodes drop requests of the types in `lost`. */
 static Hand *let_two_return(guint lost) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_act(hand, 1, QFS_NODE_DOWN), ==, QFS_OK);
@@ -106,15 +109,16 @@ static Hand *let_two_return(guint lost) {
 }
 
 static void test_down_waits(void) {
-  /* Who takes two nodes up and then two others down, without waiting in between, can go on
-   * writing. */
+  /* An operator brings two nodes up and immediately takes two others down. The store must remain
+   * writable. */
   Hand *hand = let_two_return(0);
   g_assert_cmpint(hand_act(hand, 3, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "between", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_act(hand, 5, QFS_NODE_DOWN), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "after", "value"), ==, QFS_OK);
   hand_assert_value(hand, "key7", "key7");
-  g_assert_cmpint(hand_act(hand, 4, QFS_NODE_DOWN), ==, QFS_BUSY); /* nobody else is on his way */
+  /* No other node is catching up, so stopping node 4 would lose the quorum. */
+  g_assert_cmpint(hand_act(hand, 4, QFS_NODE_DOWN), ==, QFS_BUSY);
   g_assert_cmpint(hand_put(hand, "still", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_act(hand, 4, QFS_NODE_CRASH), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "too-few", "value"), ==, QFS_NO_QUORUM);
@@ -122,7 +126,8 @@ static void test_down_waits(void) {
 }
 
 static void test_down_is_refused(void) {
-  /* Nodes that do not get on: who is needed meanwhile stays, unless he is to crash. */
+  /* The returning nodes make no progress. A command to stop a node that is still needed must be
+   * refused, but a command to crash it must succeed. */
   Hand *hand = let_two_return(HAND_TYPE(SCAN_RECORDS));
   g_assert_cmpint(hand_act(hand, 3, QFS_NODE_DOWN), ==, QFS_BUSY);
   g_assert_cmpint(hand_put(hand, "after", "value"), ==, QFS_OK);
@@ -142,9 +147,9 @@ static gboolean is_settled_at_4(Hand *hand, gconstpointer key) {
 }
 
 static void test_later_source(void) {
-  /* One replica of each key; nodes 4 and 5 were evicted and return. While node 5 is still being
-   * emptied node 4 is in sync, and is the only one to get a value. Node 5 is to hold it later: it
-   * copies from node 4, too, which was not in sync when node 5 began. */
+  /* Each key has one replica, and the evicted nodes 4 and 5 return. While node 5 is being wiped,
+   * node 4 becomes in sync and receives a value that belongs on node 5. Node 5 must copy it from
+   * node 4, although node 4 was not in sync when the rebuild began. */
   Hand *hand = hand_new(5, 1);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(5), 5, 4);
   give_up(hand, 4);
@@ -163,9 +168,9 @@ static void test_later_source(void) {
 }
 
 static void test_no_source(void) {
-  /* Node 1 was evicted, and is still being emptied when the last node that is in sync ends. Node 2
-   * is there again, so there is a majority; but node 1, which has nothing, is not what the others
-   * go by. */
+  /* The evicted node 1 is still being wiped when the last in-sync node fails. Node 2 returns, so
+   * a majority is running. The empty node 1 must not become the source for the others, or the
+   * value would be lost. */
   Hand *hand = hand_new(3, 3);
   give_up(hand, 1);
   hand->away = 0;
@@ -173,7 +178,7 @@ static void test_no_source(void) {
   g_assert_cmpint(hand_act(hand, 1, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   hand_take_away(hand, 2);
-  hand_run(hand, HAND_SECOND); /* node 3 settles it */
+  hand_run(hand, HAND_SECOND); /* Let node 3 make the value durable. */
   hand_take_away(hand, 3);
   hand->away = NODES(3);
   hand_run(hand, 5 * HAND_SECOND);
@@ -194,16 +199,15 @@ static gboolean has_same(Hand *hand, gconstpointer key) {
 }
 
 static void test_counts_later(void) {
-  /* A write is at node 1, and no other node is left. Two return, and with them there are enough
-   * again; but they have still to be given what they missed. Node 2 was in sync, and so the write
-   * goes to it. That does not count before node 2 is in sync again: a get would not go by it
-   * either. */
+  /* A write has reached only node 1 when all other nodes fail. Two nodes return but cannot catch
+   * up yet. Node 2 receives the write because it was in sync before. Its copy must not count
+   * towards the write quorum until it is in sync again, because a get would not read from it. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   for (guint node = 1; node <= 3; node++)
-    /* nobody takes over, or catches up */
+    /* Dropping scans prevents both rebalancing and catch-up. */
     hand_lose(hand, node, HAND_TYPE(SCAN_RECORDS) | HAND_TYPE(SCAN_CHUNKS));
   hand_take_away(hand, 4);
   hand_take_away(hand, 5);
@@ -225,9 +229,9 @@ static void test_counts_later(void) {
   hand_free(hand);
 }
 
-/* What status tells while node 1 learns. */
+/* Samples of the status of node 1 during its catch-up. */
 typedef struct {
-  GArray *looks; /* of Look */
+  GArray *looks; /* The samples, as Look structs. */
 } Course;
 typedef struct {
   gint64 at_us;
@@ -248,8 +252,8 @@ static gboolean is_followed(Hand *hand, gconstpointer data) {
   return FALSE;
 }
 
-/* Each page takes as long as the others: so the share of the pages that were read is the share of
- * the time. */
+/* Checks the reported progress and remaining time. All pages take equally long, so progress must
+ * be roughly proportional to the elapsed time. */
 static void assert_even(const Course *course, guint64 rows) {
   const Look *first = &g_array_index(course->looks, Look, 0);
   const Look *last = &g_array_index(course->looks, Look, course->looks->len - 1);
@@ -291,8 +295,8 @@ static void write_much(Hand *hand, const char *prefix) {
 }
 
 static void test_progress(gconstpointer is_rebuilt) {
-  /* Node 1 has nothing, or lacks half of what there is. What the others have is read page by page,
-   * half a second each. */
+  /* Node 1 returns empty or without half of the data, and each page that it copies takes half a
+   * second. The status must report its progress accurately. */
   Hand *hand = hand_new(3, 3);
   const Course course = {g_array_new(FALSE, FALSE, sizeof(Look))};
   write_much(hand, "old");
@@ -315,9 +319,9 @@ static void test_progress(gconstpointer is_rebuilt) {
 }
 
 static void test_stand_in(void) {
-  /* A node stands in for another one, and has a write that was acknowledged to nobody. A start does
-   * without it. When it returns that write goes, and the version before does not take its place
-   * there. */
+  /* A stand-in has an unacknowledged write, and the store restarts without that node. When the
+   * node returns, the write must be removed from it and must not be replaced there by the
+   * previous version. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
@@ -345,8 +349,9 @@ static gboolean has_lost_long_value(Hand *hand, gconstpointer key) {
 }
 
 static void test_stand_in_is_needed(void) {
-  /* Node 2 stands in for node 1, and has a write that nobody acknowledged over one that was. A
-   * degraded start leaves node 3 alone in sync. When node 2 returns, its row is replaced. */
+  /* Node 2 stands in for node 1 and has an unacknowledged write on top of an acknowledged one. A
+   * degraded start leaves only node 3 in sync. When node 2 returns, its row must be replaced and
+   * not removed, because the write quorum needs it. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 3));
   hand_take_away(hand, 1);

@@ -1,4 +1,4 @@
-/* directed_chunks.c - chunks whose record is not there, or not yet, or that are nobody's
+/* directed_chunks.c - tests chunks whose record is missing, not yet written or deleted
  * (chunked_values.c, cluster/replicas/gc/chunks.c). */
 #include "hand.h"
 
@@ -19,8 +19,8 @@ static void reclaim(Hand *hand) {
 }
 
 static void test_staged(void) {
-  /* A piece of a value is stored, nothing names it yet, and chunks that no value has are looked
-   * for. */
+  /* Garbage collection runs while a value is staged and no record refers to its chunks. The
+   * chunks must survive, so that the value can be published. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   QfsRequest *stage = hand_put_request("key", value);
@@ -48,8 +48,9 @@ static gboolean asked_1(Hand *hand, gconstpointer before) {
 }
 
 static void test_renamed_meanwhile(void) {
-  /* Which records name a value's chunks is asked of the nodes of one name before it is renamed, and
-   * of those of the other after that: none of them has any. */
+  /* Garbage collection searches for the records that refer to a value's chunks. It asks the
+   * replicas of the new name before a rename and those of the old name after it, so it finds
+   * none. It must keep the chunks nevertheless. */
   Hand *hand = hand_new(6, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *from =
@@ -83,7 +84,7 @@ static QfsRequest *patch_request(const char *key, guint64 offset, const char *by
 }
 
 static void test_kept_size(void) {
-  /* A write that keeps the size changes the bytes that are there, and adds none. */
+  /* A write with QFS_WRITE_KEEP_SIZE must change existing bytes but must not extend the value. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "12345"), ==, QFS_OK);
   QfsRequest *within = patch_request("key", 3, "abcd");
@@ -98,8 +99,9 @@ static void test_kept_size(void) {
 }
 
 static void test_given_up(void) {
-  /* A write is refused for lack of space when node 1 has its chunk already, and node 1 is not told
-   * to let that go. The next write, to another chunk, does not make it part of the value. */
+  /* A write is refused for lack of disk space after node 1 has stored its chunk, and node 1
+   * misses the request to discard the chunk. A later write to another chunk must not make the
+   * refused bytes part of the value. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
@@ -113,7 +115,7 @@ static void test_given_up(void) {
   value[0] = 'A';
   value[140000] = 'B';
   hand_run(hand, HAND_SECOND);
-  hand->away = QFS_NODE_BIT(2) | QFS_NODE_BIT(3); /* node 1 answers alone */
+  hand->away = QFS_NODE_BIT(2) | QFS_NODE_BIT(3); /* Only node 1 remains to answer the read. */
   hand_crash(hand, 2);
   hand_crash(hand, 3);
   hand_run(hand, 10000);
@@ -122,8 +124,9 @@ static void test_given_up(void) {
 }
 
 static void test_deleted_while_full(void) {
-  /* Node 3 has no room for the chunks of a value that is deleted meanwhile. Once it has, it does
-   * not get them after all: what they were discarded by is over. */
+  /* Node 3 has no disk space for the chunks of a value, which is then deleted. When space is
+   * available again, node 3 must not receive the chunks, because their garbage collection has
+   * already finished. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   hand->full = QFS_NODE_BIT(3);
@@ -140,8 +143,8 @@ static void test_deleted_while_full(void) {
 }
 
 static void test_patch_deleted_while_full(void) {
-  /* No node has room for a patch, whose record went with it. The value can be deleted all the same,
-   * and the patch does not come afterwards. */
+  /* No node has disk space for a patch whose record was sent together with it. Deleting the
+   * value must still succeed, and the patch must not be stored afterwards. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "key", value), ==, QFS_OK);
@@ -165,8 +168,8 @@ static void test_patch_deleted_while_full(void) {
 }
 
 static void test_note(void) {
-  /* That a value was read is noted while a write of it is on its way: not before that, for nobody
-   * is told of a note. */
+  /* An atime update is submitted while a write of the same key is in flight. The update must not
+   * complete before the write, because atime updates cause no change notification. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -190,8 +193,9 @@ static void test_note(void) {
 }
 
 static void test_renamed_before_power(void) {
-  /* A value gets a name whose holders have none of its chunks, and the power goes: of who has them
-   * nothing is left that was not on stable storage, of who has the new name everything. */
+  /* A large value is renamed to a key whose replicas have none of its chunks. In a power
+   * failure, the nodes with the chunks lose all unsynced data and the replicas of the new key
+   * lose nothing. The value must be intact. */
   Hand *hand = hand_new(6, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *from =
@@ -208,8 +212,9 @@ static void test_renamed_before_power(void) {
 }
 
 static void test_linked_before_power(void) {
-  /* A file with two names is written anew, and gets a third. Of the nodes that have its chunks
-   * nothing is left that was not on stable storage, but the others have the intent. */
+  /* A file with two hard links is overwritten with a large value and gets a third link. In a
+   * power failure, the nodes with its chunks lose all unsynced data, but other nodes keep the
+   * intent. The value must be intact. */
   Hand *hand = hand_new(7, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "first", "short"), ==, QFS_OK);
@@ -235,9 +240,9 @@ static gboolean has_row_at_3(Hand *hand, gconstpointer key) {
 }
 
 static void test_obsolete(void) {
-  /* A value is renamed and then deleted while node 3 has no room, and its chunks are discarded.
-   * Once node 3 has room it is told first what became of the value: else, were all who know that
-   * lost now, the file would be there again, full of zeros. */
+  /* A value is renamed and deleted while node 3 has no disk space, and its chunks are discarded.
+   * When space is available, node 3 must receive the deletion before the original record.
+   * Otherwise the loss of the other nodes would resurrect the file, filled with zeros. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3)),

@@ -1,4 +1,5 @@
-/* directed_damage.c - rows that rotted, and what meets them (repair.c, cluster/replicas/gc/tombstones.c). */
+/* directed_damage.c - tests how reads, writes, catch-up and garbage collection deal with corrupt
+ * rows (repair.c, cluster/replicas/gc/tombstones.c). */
 #include "hand.h"
 
 static gboolean is_forgotten(Hand *hand, gconstpointer key) {
@@ -16,8 +17,8 @@ static void set_row(Hand *hand, guint node, const char *key, const QfsRecord *re
 }
 
 static void test_purge(void) {
-  /* A collection of tombstones by command meets one that rotted: it is mended, and then collected
-   * with the others. */
+  /* A requested garbage collection finds a corrupt tombstone. The tombstone must be repaired and
+   * then collected on all nodes. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
@@ -29,14 +30,15 @@ static void test_purge(void) {
 }
 
 static void test_hidden_row(void) {
-  /* A damaged page hides a row from its node: who asks that one first hears from another that the
-   * key is there. */
+  /* A damaged page hides a row on one node. A get that asks this node first must still find the
+   * key on another node. */
   Hand *hand = hand_new(3, 3);
   for (guint i = 1; i <= 3; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
     hand_settle(hand, qfs_set_all(3));
-    for (guint node = 1; node <= 3; node++) { /* each in turn, whoever is asked first */
+    /* Hide the row on each node in turn, because any node may be asked first. */
+    for (guint node = 1; node <= 3; node++) {
       g_autoptr(QfsRecord) row = qfs_record_ref((QfsRecord *)hand_row(hand, node, key));
       set_row(hand, node, key, NULL);
       hand_assert_value(hand, key, "value");
@@ -47,7 +49,8 @@ static void test_hidden_row(void) {
 }
 
 static void test_write_meets_bad_row(void) {
-  /* W needs the node whose row rotted: the row is replaced while the write waits for it. */
+  /* A write needs the node with a corrupt row for its quorum. The row must be repaired while the
+   * write waits. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -99,8 +102,9 @@ static QfsStatus read_status(Hand *hand, const char *key) {
 }
 
 static void test_lost_chunk(void) {
-  /* One chunk rots at node 1, and the other holder loses its disk. Everything but that value stays,
-   * and is copied to the new disk; there the chunk is known to be lost, too, and no hole. */
+  /* A chunk is corrupted on node 1, and the other replica loses its disk. All other values must
+   * be copied to the new disk. The chunk must be marked as lost there, so that a read fails and
+   * does not return zeros. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
@@ -120,7 +124,8 @@ static void test_lost_chunk(void) {
 }
 
 static void test_lost_record(void) {
-  /* The same of a record: the key goes, and no other. */
+  /* A record is corrupted on node 1, and the other replica loses its disk. That key is lost, but
+   * all other keys must survive. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
   g_autofree char *other = hand_key(hand, "other", NODES(1, 2));
@@ -141,8 +146,8 @@ static gboolean has_joined(Hand *hand, gconstpointer node) {
 }
 
 static void test_record_that_returns(void) {
-  /* The record rots at one holder, a second one loses its disk, and the third is only away: it has
-   * the good copy. */
+  /* A record is corrupted on one replica, the second replica loses its disk, and the third is
+   * temporarily unavailable. The key must be restored from the third replica when it returns. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
@@ -162,8 +167,9 @@ static void test_record_that_returns(void) {
 }
 
 static void test_chunk_that_returns(void) {
-  /* The same of a chunk. The third holder is back, but has not caught up when the new disk is
-   * filled. */
+  /* A chunk is corrupted on one replica, and the second replica loses its disk. The third
+   * replica has returned but not yet caught up when the new disk is rebuilt. Its good copy of
+   * the chunk must be used. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3));
@@ -183,8 +189,8 @@ static void test_chunk_that_returns(void) {
 }
 
 static void test_stand_in(void) {
-  /* A holder is away while its key is written, and returns; by then the row has rotted at the other
-   * one. The node that held the key meanwhile has the newest version. */
+  /* A key is written while one replica is unavailable, and the row on the other replica is then
+   * corrupted. The repair must use the stand-in, which has the newest version. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
@@ -199,14 +205,15 @@ static void test_stand_in(void) {
 }
 
 static void test_returning_holder(void) {
-  /* A holder was away, and must read all rows of the others before it is in sync again. One has
-   * rotted, of which it has the only good copy itself. */
+  /* A returning node must read all rows of the other nodes to catch up. One of those rows is
+   * corrupt, and the returning node has its only good copy. The catch-up must finish and the
+   * value must survive. */
   Hand *hand = hand_new(5, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   hand_take_away(hand, 5);
-  hand_run(hand, 10 * HAND_SECOND); /* the others take over from node 5 */
+  hand_run(hand, 10 * HAND_SECOND); /* Let the other nodes take over the keys of node 5. */
   hand_take_away(hand, 2);
   mem_disk_rot_row(hand->node[3].disk, key);
   hand->away = NODES(5);
@@ -216,8 +223,9 @@ static void test_returning_holder(void) {
 }
 
 static void test_unacknowledged(void) {
-  /* The same as in test_stand_in, but what the holder returns with is newer: it was acknowledged to
-   * nobody, and a start did without it. */
+  /* A row is corrupted on one replica, and the other replica returns with a newer version that
+   * was never acknowledged and that a restart has discarded. The repair must use the
+   * acknowledged version. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
@@ -236,9 +244,9 @@ static void test_unacknowledged(void) {
 }
 
 static void test_doubtful_copy(void) {
-  /* Node 3 is away since just after a write: nobody knows whether what it wrote last was
-   * acknowledged. Then the row rots at node 2, and node 1 loses its disk. Node 3 has all that is
-   * left of the key. */
+  /* Node 3 fails just after a write, so it is unknown whether its last row was acknowledged.
+   * Then the row is corrupted on node 2, and node 1 loses its disk. The repair must use the row
+   * of node 3, which is the last copy. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   hand_take_away(hand, 3);
@@ -253,7 +261,8 @@ static void test_doubtful_copy(void) {
 }
 
 static void test_many_bad_rows(void) {
-  /* The only node has more bad rows than one that is rebuilt: what is left can be read. */
+  /* The only node has so many corrupt rows that it would normally be rebuilt. It must stay in
+   * service, so that its intact rows remain readable. */
   Hand *hand = hand_new(1, 1);
   for (guint i = 0; i < 1100; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
@@ -277,8 +286,8 @@ static guint64 scrubs(Hand *hand) {
 }
 
 static void test_overdue_scrub(void) {
-  /* The daemon is restarted more often than a scrub is due by its period: when it is, it begins
-   * soon after a start. */
+  /* The daemon is restarted more often than the scrub period. An overdue scrub must begin soon
+   * after a start, and a scrub that is not due must not. */
   Hand *hand = hand_new(3, 3);
   hand->config.scrub_period_s = 86400;
   hand->config.scrubbed_ms = hand->env.wall_ms(&hand->env) - G_GINT64_CONSTANT(86400) * 1000;
@@ -299,7 +308,8 @@ static gboolean has_scrubbed_since(Hand *hand, gconstpointer runs) {
 }
 
 static void test_lost_write(void) {
-  /* Two disks kept the page with the former version. The third has the only good copy. */
+  /* Two disks lose a write and keep the previous version. A scrub must restore the new version
+   * from the third disk. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));

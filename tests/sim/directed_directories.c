@@ -1,5 +1,5 @@
-/* directed_directories.c - directories have numbers (directories.c): what moves, what is deleted in
- * them, and what never meets. */
+/* directed_directories.c - tests directory renames, inode numbers, and deletions inside
+ * directories that are moved or created again (directories.c). */
 #include "cluster/files/files.h"
 #include "hand.h"
 
@@ -14,7 +14,7 @@ static void test_below_itself(void) {
   make_two(hand, "a", b);
   g_assert_cmpint(hand_rename(hand, "a", c), ==, QFS_INVALID);
   g_assert_cmpint(hand_number_at(hand, "a"), ==, hand_number("a"));
-  /* Names are exchanged only if neither is above the other. */
+  /* Two directories cannot be exchanged if one is an ancestor of the other. */
   QfsRequest *exchange = hand_two_keys(QFS_REQUEST_RENAME, b, "a");
   exchange->flags = QFS_RENAME_EXCHANGE;
   g_assert_cmpint(hand_wait(hand, exchange), ==, QFS_INVALID);
@@ -25,8 +25,8 @@ static void test_below_itself(void) {
 }
 
 static void test_into_each_other(void) {
-  /* Each of two moves is right without the other one: only one of them happens, and both
-   * directories can be reached. */
+  /* Two concurrent renames move two directories into each other. Only one may succeed, so that
+   * both directories stay reachable. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *a_in_b = hand_in("b", "a"), *b_in_a = hand_in("a", "b");
   make_two(hand, "a", "b");
@@ -51,8 +51,8 @@ static void lose_at_all(Hand *hand, guint types) {
 }
 
 static void test_into_one_that_moves(void) {
-  /* The first move was answered as uncertain, and is carried out later: the second one waits for
-   * that. */
+  /* A directory rename is answered with an unknown outcome and takes effect later. A second
+   * rename in the opposite direction must wait for it and then fail. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *a_in_b = hand_in("b", "a"), *b_in_a = hand_in("a", "b");
   make_two(hand, "a", "b");
@@ -88,11 +88,12 @@ static void test_full_ones(void) {
   g_assert_cmpint(hand_remove(hand, file), ==, QFS_OK);
   g_assert_cmpint(hand_rename(hand, "a", "b"), ==, QFS_OK);
   g_assert_cmpint(hand_number_at(hand, "b"), ==, hand_number("a"));
-  g_assert_cmpint(hand_put(hand, file, "value"), ==, QFS_NOT_FOUND); /* that directory is gone */
+  /* The file's parent directory has been replaced. */
+  g_assert_cmpint(hand_put(hand, file, "value"), ==, QFS_NOT_FOUND);
   hand_free(hand);
 }
 
-/* The store chooses the number. */
+/* Creates a directory with an inode number that the store chooses, and returns that number. */
 static guint64 make_any(Hand *hand, const char *key) {
   QfsRequest *request = hand_mkdir_request(key);
   request->number = 0;
@@ -100,7 +101,8 @@ static guint64 make_any(Hand *hand, const char *key) {
   return hand_number_at(hand, key);
 }
 
-/* Does the value of this timestamp become that of `name` in the directory? */
+/* Writes the file "k" in the directory with an explicit timestamp. Returns TRUE if the write
+ * became the current version. */
 static gboolean takes(Hand *hand, guint64 dir, guint64 timestamp) {
   g_autofree char *key = qfs_key_in(dir, "k"),
                   *value = g_strdup_printf("%" G_GUINT64_FORMAT, timestamp);
@@ -120,7 +122,7 @@ static void delete_at(Hand *hand, guint64 dir, guint64 timestamp) {
   g_assert_cmpint(hand_wait(hand, request), ==, QFS_OK);
 }
 
-/* The number of the directory that is not there. */
+/* Returns the inode number that the store reserves for the missing directory at `key`. */
 static guint64 find_place(Hand *hand, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = QFS_REMOVE_PLACE;
@@ -134,8 +136,8 @@ static guint64 find_place(Hand *hand, const char *key) {
 }
 
 static void test_stays_deleted(void) {
-  /* What was deleted in a directory stays so for who comes with an older timestamp: also when the
-   * directory was removed and made again meanwhile, or was not there when it was deleted. */
+  /* A delete must keep superseding writes with older timestamps. This also holds if the parent
+   * directory was removed and created again, or did not exist at the time of the delete. */
   Hand *hand = hand_new(3, 3);
   const guint64 number = make_any(hand, "a");
   g_assert_true(takes(hand, number, 100));
@@ -154,8 +156,8 @@ static void test_stays_deleted(void) {
 }
 
 static void test_moved_away(void) {
-  /* Another directory got the name of one that was moved away, with all that was in it: what is
-   * older than that counts as deleted. */
+  /* A directory is renamed, and a new directory gets its old name. Writes into the new directory
+   * with timestamps before the rename must count as deleted. */
   Hand *hand = hand_new(3, 3);
   const guint64 number = make_any(hand, "a");
   g_assert_true(takes(hand, number, 100));
@@ -169,22 +171,24 @@ static void test_moved_away(void) {
   g_assert_false(takes(hand, later, 150));
   g_autofree char *below = qfs_key_in(later, "below");
   g_assert_false(takes(hand, make_any(hand, below), 150));
-  /* The same in a directory that is moved there, and in one inside that. */
+  /* Old timestamps also count as deleted in a directory that is moved below that path, and in
+   * its subdirectories. */
   const guint64 outer = make_any(hand, "outer");
   g_autofree char *inner_key = qfs_key_in(outer, "inner"), *target = qfs_key_in(later, "outer");
   const guint64 inner = make_any(hand, inner_key);
   g_assert_cmpint(hand_rename(hand, "outer", target), ==, QFS_OK);
   g_assert_false(takes(hand, outer, 150));
   g_assert_false(takes(hand, inner, 150));
-  /* The floor belongs to the path: nothing was deleted where the directory goes next. */
+  /* The deletion floor belongs to the path, so old timestamps are accepted again when the
+   * directory moves elsewhere. */
   g_assert_cmpint(hand_rename(hand, target, "elsewhere"), ==, QFS_OK);
   g_assert_true(takes(hand, inner, 150));
   hand_free(hand);
 }
 
 static void test_replaced(void) {
-  /* A directory takes the name of one that was removed, or is empty: what was deleted in that one
-   * stays so. */
+  /* A directory is renamed to the name of a removed or empty directory. Files that were deleted
+   * under that name must stay deleted. */
   Hand *hand = hand_new(3, 3);
   for (guint is_there = 0; is_there < 2; is_there++) {
     delete_at(hand, make_any(hand, "a"), 200);
@@ -210,8 +214,9 @@ static guint64 floor_at(Hand *hand, const char *key) {
 }
 
 static void test_moved_below_floor(void) {
-  /* A copy of the store has tombstones up to the floor of `a`. Only a higher floor tells it that the
-   * older files of a directory that is moved below `a` replace them. */
+  /* A copy of the store has tombstones up to the deletion floor of `a`. A directory that is
+   * moved below `a` must get a higher floor, because only that tells the copy that the
+   * directory's older files replace those tombstones. */
   Hand *hand = hand_new(3, 3);
   make_any(hand, "a");
   make_any(hand, "old");
@@ -225,8 +230,8 @@ static void test_moved_below_floor(void) {
 }
 
 static void test_place_stays(void) {
-  /* Something is deleted again in a directory that is not there: its number is kept as long as that
-   * is remembered. */
+  /* A file is deleted in a directory that does not exist. The directory's reserved inode number
+   * must be kept for as long as the file's tombstone. */
   Hand *hand = hand_new(3, 3);
   hand_kill(hand);
   hand->config.tombstone_grace_s = 100;
@@ -243,8 +248,8 @@ static void test_place_stays(void) {
 }
 
 static void test_late_times(void) {
-  /* What changes in a directory is noted there a second later: not in another one that has its name
-   * by then. */
+  /* A directory's mtime is updated a second after its contents change. The update must not be
+   * applied to another directory that has taken over the name by then. */
   Hand *hand = hand_new(3, 3);
   make_two(hand, "a", "b");
   g_assert_cmpint(hand_rename(hand, "a", "c"), ==, QFS_OK);
@@ -259,7 +264,8 @@ static void test_late_times(void) {
 }
 
 static void test_given_once(void) {
-  /* Also when the one that got it was at one node only when the store was killed. */
+  /* An inode number must never be issued twice, even if its directory had reached only one node
+   * when the daemon was killed. */
   Hand *hand = hand_new(3, 3);
   guint64 greatest = 0;
   for (guint life = 0; life < 3; life++) {
@@ -283,11 +289,12 @@ static void test_given_once(void) {
     g_assert_true(hand_start(hand));
     hand->away = 0;
   }
-  g_assert_cmpuint(greatest, <, 4 * 65536); /* they stay small */
+  g_assert_cmpuint(greatest, <, 4 * 65536); /* Restarts must not skip too many inode numbers. */
   hand_free(hand);
 }
 
-/* What a file handle asks after another mount. Returns the status. */
+/* Restarts the store, looks up a file by its inode number as an old file handle would, and
+ * returns the status. */
 static QfsStatus get_by_number(Hand *hand, guint64 number) {
   hand_kill(hand);
   g_assert_true(hand_start(hand));
@@ -303,7 +310,8 @@ static QfsStatus get_by_number(Hand *hand, guint64 number) {
 }
 
 static void test_found_by_number(void) {
-  /* A number leads to its file under each of its names, and not to the next file of that name. */
+  /* A lookup by inode number must find a file after renames and links, and must not find a later
+   * file with the same name. */
   Hand *hand = hand_new(5, 3);
   const guint64 directory = make_any(hand, "a");
   g_autofree char *moved = qfs_key_in(directory, "moved");

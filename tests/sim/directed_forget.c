@@ -1,5 +1,5 @@
-/* directed_forget.c - rows that are removed, and late copies of what removes or brings them
- * (cluster/replicas/gc/tombstones.c, remove_strays.c, rpc.c). */
+/* directed_forget.c - tests the removal of tombstones and stray rows when delayed or duplicate
+ * requests arrive afterwards (cluster/replicas/gc/tombstones.c, remove_strays.c, rpc.c). */
 #include "hand.h"
 
 static gboolean is_forgotten(Hand *hand, gconstpointer key) {
@@ -9,14 +9,15 @@ static gboolean is_forgotten(Hand *hand, gconstpointer key) {
   return TRUE;
 }
 
-/* That the key was deleted, too. */
+/* Runs garbage collection and waits until no node has a row for `key`, not even a tombstone. */
 static void forget(Hand *hand, const char *key) {
   g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==, QFS_OK);
   hand_run_until(hand, is_forgotten, key);
 }
 
 static void test_late_put(void) {
-  /* A copy of a put arrives at node 3 when the key was deleted, and the delete is forgotten. */
+  /* A duplicate of a put reaches node 3 after the key has been deleted and its tombstone
+   * collected. The key must stay deleted. */
   Hand *hand = hand_new(3, 3);
   hand_keep(hand, 3, QFS_MESSAGE_APPLY);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
@@ -24,7 +25,8 @@ static void test_late_put(void) {
   hand_settle(hand, qfs_set_all(3));
   forget(hand, "key");
   g_assert_cmpuint(hand->kept->len, ==, 2);
-  g_ptr_array_set_size(hand->kept, 1); /* the put; with the delete it would be no test */
+  /* Keep only the put, because a duplicate of the delete would hide the bug. */
+  g_ptr_array_set_size(hand->kept, 1);
   hand_deliver_kept(hand);
   hand_run(hand, 10000);
   g_assert_true(is_forgotten(hand, "key"));
@@ -45,9 +47,9 @@ static gboolean is_kept(Hand *hand, gconstpointer unused) {
 }
 
 static void test_late_repeated_put(void) {
-  /* A put and a delete are on their way to node 3 while a view is decided: the one that says that
-   * rows which are no owner's were removed. They are sent again, and a copy of the put arrives when
-   * the delete is forgotten. */
+  /* A put and a delete are in flight to node 3 during the view change that records the removal
+   * of stray rows. Both are sent again, and a duplicate of the put arrives after the tombstone
+   * has been collected. The key must stay deleted. */
   Hand *hand = hand_new(3, 3);
   const QfsNodeSet all = qfs_set_all(3);
   hand_take_away(hand, 2);
@@ -61,7 +63,8 @@ static void test_late_repeated_put(void) {
   hand_run_until(hand, is_asked_to_promise, GUINT_TO_POINTER(hand->sent[3][QFS_MESSAGE_PROMISE]));
   hand_keep(hand, 3, QFS_MESSAGE_APPLY);
   hand_run_until(hand, is_kept, NULL);
-  g_ptr_array_set_size(hand->kept, 1); /* the put; with the delete it would be no test */
+  /* Keep only the put, because a duplicate of the delete would hide the bug. */
+  g_ptr_array_set_size(hand->kept, 1);
   hand_keep(hand, 0, 0);
   hand_lose(hand, 3, 0);
   forget(hand, "key");
@@ -72,7 +75,8 @@ static void test_late_repeated_put(void) {
   hand_free(hand);
 }
 
-/* Who owes an answer is waited for, and what it was asked is repeated, for half a minute. */
+/* Returns a store with a long timeout, in which the coordinator waits for a silent node and
+ * repeats its requests for half a minute. */
 static Hand *new_patient(guint nodes, guint replicas) {
   Hand *hand = hand_new(nodes, replicas);
   hand_kill(hand);
@@ -82,9 +86,9 @@ static Hand *new_patient(guint nodes, guint replicas) {
   return hand;
 }
 
-/* Node 3 returns while node 4 has not been given the key: what is on its way there arrives when the
- * key was deleted, and the delete is forgotten. Then node 4 stands in once more, and is the last of
- * those who hold the key: it stays deleted. */
+/* Node 3 returns before its stand-in, node 4, has received the key. Messages reach node 4 again
+ * only after the key has been deleted and its tombstone collected. Node 4 then stands in again
+ * while all usual replicas fail. The key must stay deleted. */
 static void return_and_delete(Hand *hand, const char *key) {
   const QfsNodeSet all = qfs_set_all(7);
   hand->away = 0;
@@ -101,7 +105,8 @@ static void return_and_delete(Hand *hand, const char *key) {
 }
 
 static void test_lost_on_its_way(void) {
-  /* Node 4 stands in for node 3, and a put is lost on its way there, again and again. */
+  /* Node 4 stands in for node 3, and every transmission of a put to node 4 is lost. A retry must
+   * not resurrect the key after it has been deleted. */
   Hand *hand = new_patient(7, 3);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2, 3), 3, 4);
   hand_take_away(hand, 3);
@@ -116,8 +121,8 @@ static gboolean was_given_to_4(Hand *hand, gconstpointer before) {
 }
 
 static void test_copy_lost_on_its_way(void) {
-  /* Node 4 is to take over from node 3, and the copies that it is given are lost on their way,
-   * again and again. */
+  /* Node 4 takes over from node 3, and every copy of a key that is sent to node 4 is lost. A
+   * retry must not resurrect the key after it has been deleted. */
   Hand *hand = new_patient(7, 3);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2, 3), 3, 4);
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
@@ -134,9 +139,9 @@ static gboolean asked_3_to_remove(Hand *hand, gconstpointer before) {
 }
 
 static void test_late_removal(void) {
-  /* Node 3 stood in for node 1, and is to give the row up. It does not hear of that before node 1
-   * is away again, and node 3 stands in for it once more, and is soon the only one who has the
-   * key. */
+  /* Node 3 has stood in for node 1, and the request to remove its stray row is delayed. Node 1
+   * fails again, so node 3 stands in once more and soon has the only copy. The delayed request
+   * must not remove that copy. */
   Hand *hand = new_patient(5, 2);
   const QfsNodeSet others = NODES(2, 3, 4, 5);
   g_autofree char *key = hand_key_with_next(hand, "key", NODES(1, 2), 1, 3);
@@ -163,8 +168,8 @@ static gboolean has_kind(Hand *hand, guint node, const char *key, QfsKind kind) 
 }
 
 static void test_leaver(void) {
-  /* The store becomes smaller. Node 5, which is above its nodes then, has a value that was deleted
-   * while it was away, until its replica is removed: the delete is remembered as long. */
+  /* The store shrinks to three nodes. Node 5 still has a value that was deleted while the node
+   * was unavailable. The tombstone must be kept until the replica of node 5 has been removed. */
   Hand *hand = hand_new(5, 3);
   const QfsNodeSet others = NODES(1, 2, 3, 4);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 5));
@@ -185,7 +190,7 @@ static void test_leaver(void) {
     g_assert_true(has_kind(hand, 1, key, QFS_KIND_TOMBSTONE) &&
                   has_kind(hand, 2, key, QFS_KIND_TOMBSTONE));
   }
-  hand_wait(hand, collect); /* it may have taken too long */
+  hand_wait(hand, collect); /* The status is ignored, because the request may have timed out. */
   forget(hand, key);
   hand_free(hand);
 }

@@ -1,8 +1,8 @@
-/* directed_listing.c - directories that were very full: what it takes to see that they are empty
+/* directed_listing.c - tests the listing and removal of directories that contain many tombstones
  * (cluster/replicas/requests/list.c). */
 #include "hand.h"
 
-/* Enough for a dozen pages, since these grow fourfold. */
+/* Number of deleted files. It is enough for a dozen pages, although page sizes grow fourfold. */
 #define NAMES 6000
 
 static void fill_and_empty(Hand *hand, const char *dir) {
@@ -12,7 +12,7 @@ static void fill_and_empty(Hand *hand, const char *dir) {
     g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);
     g_assert_cmpint(hand_remove(hand, key), ==, QFS_OK);
   }
-  /* One step is well within the time that a request has, all of them are not. */
+  /* Each read is well within the request timeout, but all reads together exceed it. */
   hand->read_us = 500000;
 }
 
@@ -44,7 +44,8 @@ static void test_list(void) {
 }
 
 static void test_silence(void) {
-  /* Nodes that say nothing any more are another thing: the request ends in its time. */
+  /* A slow scan may exceed the timeout, but a request must fail on time if the nodes do not
+   * respond at all. */
   Hand *hand = hand_new(5, 3);
   fill_and_empty(hand, "dir");
   hand->read_us = 60 * HAND_SECOND;

@@ -1,13 +1,14 @@
-/* directed_one_node.c - what is wrong with one node's disk is that node's matter: whatever the
- * store is at comes to its end, everything goes on, and the node returns by itself when its disk is
- * well.
+/* directed_one_node.c - tests that a disk fault on one node affects only that node. The store
+ * must finish its current task and keep serving, and the node must return by itself when its
+ * disk has recovered.
  *
- * Each step of the store is crossed with each fault of node 2, which begins with the step.
+ * Each task of the store is combined with each fault of node 2. The fault begins when the task
+ * begins.
  */
 #include "hand.h"
 
 #define SICK 2
-#define OTHER 4 /* who comes, goes and is given up meanwhile */
+#define OTHER 4 /* The node that the tasks stop, restart and evict. */
 #define WRITES                                                                                     \
   (HAND_TYPE(PROMISE) | HAND_TYPE(VIEW) | HAND_TYPE(APPLY) | HAND_TYPE(CHUNKS) |                   \
    HAND_TYPE(INTENT) | HAND_TYPE(COMMIT) | HAND_TYPE(SYNC) | HAND_TYPE(REMOVE) | HAND_TYPE(WIPE) | \
@@ -42,7 +43,8 @@ static void go_away(Hand *hand) {
 static const struct {
   const char *name;
   void (*begin)(Hand *hand);
-  gboolean is_told; /* the node says what is wrong: nobody has to wait for it */
+  /* TRUE if the node reports the fault, so that the store needs no timeout to detect it. */
+  gboolean is_told;
 } faults[] = {
     {"little-room", fill_up, TRUE}, {"full", fill_to_the_last_byte, TRUE},
     {"failing", fail_writes, TRUE}, {"hanging", hang, FALSE},
@@ -56,7 +58,7 @@ static void heal(Hand *hand) {
   hand_lose(hand, SICK, 0);
 }
 
-/* ---- steps ---- */
+/* ---- Tasks of the store ---- */
 
 static gboolean is_serving(Hand *hand, gconstpointer unused) {
   return qfs_coordinator_is_serving(hand->coordinator);
@@ -68,7 +70,8 @@ static gboolean is_with_other(Hand *hand, gconstpointer unused) {
   return qfs_set_has(qfs_coordinator_in_sync(hand->coordinator), OTHER);
 }
 
-/* Node 2 has to be told of it by the next start. */
+/* Kills the daemon after a request has reached all of its replicas except node 2, so that the
+ * next recovery must send the write to node 2. */
 static void be_killed_at(Hand *hand, QfsRequest *request) {
   hand_lose(hand, SICK, HAND_ALL);
   hand_submit(hand, request);
@@ -146,7 +149,8 @@ static gboolean has_scrubbed(Hand *hand, gconstpointer unused) {
   return qfs_coordinator_scrubs(hand->coordinator) > scrubs;
 }
 
-/* It compares all holders: without one of them it waits, and says so. */
+/* Returns TRUE if the scrub has finished or node 2 is out of sync. A scrub compares all
+ * replicas, so it waits while one is missing. */
 static gboolean has_scrubbed_or_waits(Hand *hand, gconstpointer unused) {
   return has_scrubbed(hand, unused) || hand_is_without(hand, GUINT_TO_POINTER(SICK));
 }
@@ -174,7 +178,8 @@ static void sync_all(Hand *hand) {
   g_assert_cmpint(hand_wait(hand, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)), ==, QFS_OK);
 }
 
-/* Node 2 has nothing to hold, only to say what it has. */
+/* Makes a write durable whose key is not stored on node 2. That node only has to take part in
+ * the sync round. */
 static void settle(Hand *hand) {
   g_autofree char *key = hand_key(hand, "elsewhere", NODES(1, 3, OTHER));
   g_assert_cmpint(hand_put(hand, key, "x"), ==, QFS_OK);
@@ -194,8 +199,8 @@ static const struct {
   const char *name;
   void (*prepare)(Hand *hand);
   void (*run)(Hand *hand);
-  gint64 limit_us;         /* where the node says what is wrong; 0: none */
-  void (*end)(Hand *hand); /* when its disk is well again */
+  gint64 limit_us; /* Time limit for the task if the node reports its fault, or 0 for no limit. */
+  void (*end)(Hand *hand); /* Called after the disk has recovered. May be NULL. */
 } steps[] = {
     {"start-after-a-batch", be_killed_at_batch, start, HAND_SECOND, NULL},
     {"start-after-chunks", be_killed_at_chunks, start, HAND_SECOND, NULL},
@@ -211,7 +216,7 @@ static const struct {
     {"closing", NULL, close_store, 0, NULL},
 };
 
-/* ---- each by each ---- */
+/* ---- Combining each task with each fault ---- */
 
 static void check_values(Hand *hand, const char *large) {
   for (guint i = 0; i < 6; i++) {

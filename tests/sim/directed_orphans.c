@@ -1,5 +1,5 @@
-/* directed_orphans.c - lost directories are made anew for what is in them, deleted ones are not
- * (lost_directories.c). */
+/* directed_orphans.c - tests that a lost directory is created again for its surviving files, and
+ * that a deleted directory is not (lost_directories.c). */
 #include "hand.h"
 
 static gboolean is_compared(Hand *hand, gconstpointer unused) {
@@ -22,7 +22,8 @@ static char *below(Hand *hand, const char *dir, const char *name, QfsNodeSet own
   return hand_key(hand, prefix, owners);
 }
 
-/* Is directory `dir`, which was made at that key once, in lost+found now? */
+/* Returns TRUE if the directory that was originally created at the key `dir` is now in
+ * lost+found. */
 static gboolean is_found(Hand *hand, const char *dir) {
   const guint64 place = hand_number_at(hand, "lost+found");
   g_autofree char *name = qfs_dir_text(hand_number(dir)),
@@ -31,8 +32,8 @@ static gboolean is_found(Hand *hand, const char *dir) {
 }
 
 static void test_lost(void) {
-  /* Two directories, one in the other, were at the evicted nodes only; a file in the inner one was
-   * not. */
+  /* Two nested directories existed only on evicted nodes, but a file in the inner one has
+   * survived. The inner directory must reappear in lost+found. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *outer = hand_key(hand, "outer", NODES(1, 2, 3)),
                   *inner = below(hand, outer, "inner", NODES(1, 2, 3));
@@ -45,12 +46,13 @@ static void test_lost(void) {
   hand_assert_value(hand, file, "value");
   g_assert_cmpint(hand_put(hand, beside, "value"), ==, QFS_OK);
   g_assert_true(is_found(hand, inner));
-  g_assert_false(is_found(hand, outer)); /* nothing is in it */
+  g_assert_false(is_found(hand, outer)); /* No surviving entry refers to the outer directory. */
   hand_free(hand);
 }
 
 static void test_deleted(void) {
-  /* What was in the directory was deleted, then the directory: neither comes back. */
+  /* A file and then its directory are deleted before the directory's replicas are lost. The
+   * directory must not reappear in lost+found. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *dir = hand_key(hand, "dir", NODES(1, 2, 3)),
                   *file = below(hand, dir, "file", NODES(3, 4, 5));
@@ -70,8 +72,8 @@ static QfsRequest *make_for_children(const char *dir) {
   return request;
 }
 
-/* `change` takes the directory away; while that is under way the store is told to make it for what
- * is in it. */
+/* While the request `change` is removing a directory, asks the store to create that directory
+ * again for its surviving files. That second request must fail. */
 static void make_during(Hand *hand, const char *dir, QfsRequest *change) {
   QfsRequest *make = make_for_children(dir);
   hand_submit(hand, change);
@@ -97,7 +99,9 @@ static void test_removal_under_way(void) {
   hand_free(hand);
 }
 
-/* Only the last `left` nodes survive. A long value was renamed from the others to them. */
+/* A large value is renamed to a key on the last nodes, while its chunks stay on the first nodes.
+ * Only the last `left` nodes survive. The store must recover and drop the value whose chunks are
+ * lost. */
 static void check_renamed_value(guint nodes, guint replicas, guint left) {
   Hand *hand = hand_new(nodes, replicas);
   const QfsNodeSet all = qfs_set_all(nodes), lost = qfs_set_all(nodes - left),

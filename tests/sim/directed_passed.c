@@ -1,8 +1,10 @@
-/* directed_passed.c - a start serves the keys that are not blocked; what comes to light of these
- * afterwards is void (partial_starts.c). */
+/* directed_passed.c - tests partial starts, which serve the keys that are not blocked by missing
+ * nodes. An unacknowledged write to such a key must be discarded if it turns up later on a
+ * returning node (partial_starts.c). */
 #include "hand.h"
 
-/* Nodes 1 and 4 are away, so that what is at both of them and only there is blocked. */
+/* Starts the store without the nodes `away`, which include nodes 1 and 4. Checks that a key is
+ * blocked if those two nodes form a write quorum for it. */
 static void start_without(Hand *hand, QfsNodeSet away) {
   g_autofree char *blocked = hand_key(hand, "blocked", NODES(1, 4, 5));
   hand->away = away;
@@ -17,7 +19,8 @@ static char *child_of(Hand *hand, const char *dir, const char *name) {
 
 typedef enum { SAME_LIFE, NEXT_LIFE, LIFE_AFTER_NEXT } Return;
 
-/* Node 4 returns, to whom `how` says; in the end all are there. */
+/* Brings all nodes back, including node 4. `how` selects whether they return in this daemon run,
+ * the next one or the one after that. */
 static void return_of_4(Hand *hand, Return how) {
   if (how != SAME_LIFE)
     hand_kill(hand);
@@ -48,7 +51,8 @@ static void check_removed_directory(Return how) {
   hand_free(hand);
 }
 
-/* A file was made in a directory whose removal only node 4 has. */
+/* Only node 4 has the unacknowledged removal of a directory. A start without that node creates a
+ * file in the directory. The directory and the file must survive the return of node 4. */
 static void test_directory(void) {
   check_removed_directory(NEXT_LIFE);
 }
@@ -60,8 +64,9 @@ static void test_directory_later(void) {
 }
 
 static void test_condition(void) {
-  /* Node 4 has a version of the far future whose condition no longer holds: somebody else's
-   * compare-and-swap was acknowledged. */
+  /* Only node 4 has an unacknowledged compare-and-swap with a far-future timestamp. A start
+   * without that node acknowledges a competing compare-and-swap, which must still be in effect
+   * after node 4 returns. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   QfsRequest *first = hand_put_request(key, "old"), *hidden = hand_put_request(key, "hidden"),
@@ -83,8 +88,9 @@ static void test_condition(void) {
 }
 
 static void test_exclusive(void) {
-  /* The same of a file that was made where a tombstone was: two made it, and each was to be the
-   * only one. */
+  /* Only node 4 has an unacknowledged exclusive creation over a tombstone. A start without that
+   * node acknowledges another exclusive creation of the key, which must still be in effect after
+   * node 4 returns. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   QfsRequest *hidden = hand_put_request(key, "hidden"), *other = hand_put_request(key, "other");
@@ -103,8 +109,8 @@ static void test_exclusive(void) {
 }
 
 static void test_batch(void) {
-  /* Only node 4 has the intent of a rename, of whose keys the former name was accounted for and the
-   * other was blocked. It is void as a whole, as the half of it at the former name would be. */
+  /* Only node 4 has the intent of a rename. A start without that node serves the source key,
+   * while the target key is blocked. The whole rename must be discarded when node 4 returns. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)),
                   *to = hand_key(hand, "to", NODES(1, 4, 5));
@@ -126,7 +132,8 @@ static void test_batch(void) {
 }
 
 static void test_blocked_counts(void) {
-  /* Of a key that was blocked node 4 has what was acknowledged; it counts when it is met. */
+  /* Node 4 has the acknowledged version of a key that was blocked during a partial start. That
+   * version must be used when node 4 returns. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 4, 5));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
@@ -147,9 +154,9 @@ static void test_blocked_counts(void) {
 }
 
 static void test_united(void) {
-  /* The start without node 4 accounted for everything. Then node 5 leaves, too, and the next start
-   * meets these two and not node 3: they are united with those who are left, and what only node 4
-   * has stays void. */
+  /* Only node 4 has the removal of a directory, and a start without that node serves all keys.
+   * Node 5 then fails too. A degraded start has to use nodes 4 and 5, because node 3 is missing.
+   * The removal must stay discarded. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *dir = hand_key(hand, "dir", NODES(2, 3, 4)),
                   *child = child_of(hand, dir, "child");
@@ -175,8 +182,9 @@ static void test_united(void) {
   hand_free(hand);
 }
 
-/* Seven nodes and four replicas. A start without nodes 1, 3 and 4 makes a file in `dir`. The next
- * start meets these three, and not two of the others. */
+/* In a store with seven nodes and four replicas, a start without nodes 1, 3 and 4 creates a file
+ * in `dir`. The next start has those three nodes but lacks the two nodes in `missing`. The file
+ * must survive. */
 static void unite_without(Hand *hand, const char *dir, QfsNodeSet missing) {
   g_autofree char *prefix = hand_in(dir, "child");
   g_autofree char *child = hand_key(hand, prefix, NODES(2, 5, 6, 7));
@@ -204,18 +212,21 @@ static void check_directory_of_four(gboolean is_settled, QfsNodeSet removed_at,
   hand_free(hand);
 }
 
-/* One void row and two missing nodes are not four: a holder has the directory. */
+/* One of a directory's four replicas has a discarded removal, and two other nodes are missing.
+ * The removal must stay discarded, because a replica still has the directory. */
 static void test_holder_is_left(void) {
   check_directory_of_four(TRUE, NODES(4), NODES(5, 7));
 }
 
-/* No holder has the directory. But the start in between gave it to nodes 5 and 7. */
+/* Two of a directory's four replicas have a discarded removal, and the other two are missing.
+ * The directory must survive, because an intervening start copied it to nodes 5 and 7. */
 static void test_later_row_is_left(void) {
   check_directory_of_four(FALSE, NODES(3, 4), NODES(2, 6));
 }
 
 static void test_void_is_left(void) {
-  /* Only rows that nobody acknowledged are left of the key. It was read, so all holders come to have it. */
+  /* The only available rows of a key are from an unacknowledged write. Once a client has read
+   * that version, it must be copied to all replicas. */
   Hand *hand = hand_new(7, 4);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4, 6));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
@@ -237,8 +248,9 @@ static void test_void_is_left(void) {
 }
 
 static void test_void_is_acknowledged(void) {
-  /* A start without nodes 2 and 4 gave the value a new number, so node 4's row counts as void. Then
-   * all nodes of that start are evicted. Node 2 begins, which has missed the value. */
+  /* A start without nodes 2 and 4 gives a value a new sequence number, so the row on node 4
+   * counts as discarded. All nodes of that start are then evicted, and recovery begins with node
+   * 2, which missed the value. The value must be recovered from node 4. */
   Hand *hand = hand_new(5, 4);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3, 4));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);
@@ -249,8 +261,8 @@ static void test_void_is_acknowledged(void) {
   hand_lose(hand, 2, 0);
   hand->away = NODES(2, 4);
   g_assert_true(hand_start(hand));
-  for (guint i = 2; i <= 4;
-       i += 2) /* they return to learn the next view, and catch up no further */
+  for (guint i = 2; i <= 4; i += 2)
+    /* Let nodes 2 and 4 learn the next view, but keep them from catching up. */
     hand_lose(hand, i, HAND_TYPE(INTENTS) | HAND_TYPE(SCAN_RECORDS));
   hand->away = 0;
   hand_run(hand, HAND_SECOND);
@@ -276,7 +288,8 @@ static void restart(Hand *hand, QfsNodeSet away) {
 }
 
 static void test_older_copy(void) {
-  /* Node 3 has missed a value, node 2 is put back to an older copy, and node 1 is away. */
+  /* Node 3 has missed a value, node 2 is restored from an older copy, and node 1 is unavailable.
+   * The store must not serve requests until node 1 returns. */
   Hand *hand = hand_new(3, 3);
   mem_disk_keep_copy(hand->node[2].disk);
   restart(hand, 0);
@@ -300,7 +313,8 @@ static gboolean is_compared(Hand *hand, gconstpointer times) {
   return hand->sent[4][QFS_MESSAGE_SCAN_RECORDS] > GPOINTER_TO_UINT(times);
 }
 
-/* Whoever is asked says the same. */
+/* Checks that the nodes in `at` have the same version of the key as node 4, and that its value
+ * is "old". */
 static void check_copies(Hand *hand, const char *key, QfsNodeSet at) {
   for (guint i = 1; i <= hand->nodes; i++)
     if (qfs_set_has(at, i))
@@ -308,8 +322,9 @@ static void check_copies(Hand *hand, const char *key, QfsNodeSet at) {
   hand_assert_value(hand, key, "old");
 }
 
-/* Nodes 1 and 5 go on with what they and nodes 2 and 3 have. Of the owners, nodes 2 to 4, node 4 is
- * the first to be in sync again, though its disk was slow and the start did not wait for it. */
+/* Restarts the store with nodes 1 and 5 in sync, using the data of nodes 2 and 3 as well.
+ * Recovery does not wait for the slow node 4, which nevertheless becomes the first of the key's
+ * replicas (nodes 2 to 4) to be in sync again. */
 static void return_of_4_before_2_and_3(Hand *hand) {
   hand->away = 0;
   hand_lose(hand, 4, HAND_TYPE(HELLO));
@@ -324,8 +339,8 @@ static void return_of_4_before_2_and_3(Hand *hand) {
 }
 
 static void test_first_to_return(void) {
-  /* Nodes 2 and 3 missed the value. Only node 4 has a later one, which was never acknowledged:
-   * nodes 1 and 5 know better. */
+  /* Nodes 2 and 3 have missed a value, which their stand-ins, nodes 1 and 5, have. Only node 4
+   * has a later, unacknowledged version. All replicas must end up with the acknowledged value. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   hand_take_away(hand, 2);
@@ -338,8 +353,9 @@ static void test_first_to_return(void) {
 }
 
 static void test_nobody_can_tell(void) {
-  /* The same of a file that is new: nobody can tell until an owner is in sync, so node 4 does not
-   * wait for that; and in the end all owners have the file, or none. */
+  /* Only node 4 has the unacknowledged creation of a file, and the other replicas are out of
+   * sync. No node can decide whether the file counts until a replica is in sync, so node 4 must
+   * not wait for that. In the end, all replicas must have the file or none. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   hand_take_away(hand, 2);
@@ -347,14 +363,15 @@ static void test_nobody_can_tell(void) {
   hand_leave_at(hand, NODES(4), hand_put_request(key, "hidden"));
   return_of_4_before_2_and_3(hand);
   hand_run(hand, HAND_SECOND);
-  for (guint i = 2; i <= 3; i++) /* whether it counts or not */
+  /* The file may be kept or discarded, but the replicas must agree. */
+  for (guint i = 2; i <= 3; i++)
     g_assert_cmpint(hand_row(hand, i, key) != NULL, ==, hand_row(hand, 4, key) != NULL);
   hand_free(hand);
 }
 
 static void test_silent_owner(void) {
-  /* Node 4 returns with such a value while the only other owner that is left gives no answer: it is
-   * asked again. */
+  /* Node 4 returns with an unacknowledged version while the only other remaining replica does
+   * not respond. That replica must be asked again, so that node 4 gets the acknowledged version. */
   Hand *hand = hand_new(5, 3);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3, 4));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);

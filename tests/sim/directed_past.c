@@ -1,5 +1,5 @@
-/* directed_past.c - moments (cluster/replicas/history): what they show, what they keep, and when they
- * end. */
+/* directed_past.c - tests the contents of snapshots, the data that they retain, and their expiry
+ * (cluster/replicas/history). */
 #include "hand.h"
 #include "tests/lib/kv_table.h"
 
@@ -69,7 +69,8 @@ static guint count_moments(Hand *hand) {
 
 typedef QfsRequest *(*Serve)(gpointer engine, QfsRequest *request);
 
-/* "names:value", or the name of the status; newly allocated. */
+/* Reads `key` in a snapshot. Returns a newly allocated string with the link count, a colon and
+ * the value, or with the name of the error status. */
 static char *describe_at(Serve serve, gpointer engine, guint64 moment, const char *key) {
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL),
              *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
@@ -135,7 +136,7 @@ static gboolean has_past_version(Hand *hand, guint node, const char *key, guint6
   return qfs_record_exists(hand_row(hand, node, past_key));
 }
 
-/* ---- what a moment shows ---- */
+/* ---- The contents of a snapshot ---- */
 
 typedef struct {
   KvTable *table;
@@ -171,8 +172,9 @@ static QfsRequest *random_change(guint32 seed, const char *const *keys, guint n_
 }
 
 static void test_as_the_table(void) {
-  /* The table in memory copies everything for a snapshot. The replicas are to show the same, while
-   * snapshots end in any order. The names are those that keys of the past could confuse. */
+  /* The reference table copies all data for each snapshot. The replicated store must return the
+   * same contents while snapshots are deleted in arbitrary order. The file names are chosen so
+   * that the keys of their historical versions could be confused. */
   static const char *const keys[] = {"a", "a\001", "a\001\001", "a\002", "ab", "b"};
   Hand *hand = hand_with_past(0);
   Model model = {.table = kv_table_new()};
@@ -240,11 +242,12 @@ static void test_write_before_moments_are_known(void) {
   hand_free(hand);
 }
 
-/* ---- losses of power ---- */
+/* ---- Power failures ---- */
 
 static void test_past_comes_first(gconstpointer is_rename) {
-  /* Node 1 is slow to take the past version, and is all that survives. It must not have the new
-   * version, nor an intent for it, without the old one. */
+  /* Node 1 misses a historical version, and a single node keeps its unsynced data in a power
+   * failure. No node may store the new version, or an intent for it, without the historical
+   * version, so the snapshot must still show the old value. */
   Hand *hand = hand_with_past(0);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)),
                   *to = hand_key(hand, "to", NODES(3, 4, 5));
@@ -257,7 +260,7 @@ static void test_past_comes_first(gconstpointer is_rename) {
   hand_lose(hand, 1, HAND_TYPE(APPLY));
   hand_submit(hand, request);
   hand_run(hand, 2000);
-  if (!is_rename) /* the next message gets through */
+  if (!is_rename) /* Let the next write reach node 1. */
     hand_lose(hand, 1, 0);
   QfsRequest *second = hand_put_request(is_rename ? "other" : key, "newer");
   hand_submit(hand, second);
@@ -284,8 +287,9 @@ static void test_ended_for_good(void) {
 }
 
 static void test_whole_or_not_there(void) {
-  /* Nothing settles while a snapshot is made, and one node keeps what it has. If the snapshot is
-   * there then, so is what was written before it. */
+  /* No write becomes durable while a snapshot is created, and only one node keeps its unsynced
+   * data in a power failure. If the snapshot exists afterwards, it must contain the write that
+   * preceded it. */
   for (guint keeper = 1; keeper <= 5; keeper++) {
     Hand *hand = hand_with_past(0);
     const QfsNodeSet others = ALL & ~QFS_NODE_BIT(keeper);
@@ -309,8 +313,9 @@ static void test_whole_or_not_there(void) {
 }
 
 static void test_gap_of_past_version(void) {
-  /* A version is lost with the power, but its past copy and its chunks are not. The next write
-   * leaves a gap for those chunks, which must stay open although a record names them. */
+  /* A power failure loses a version but preserves its historical copy and its chunks. The next
+   * write leaves a gap in its spans for those chunks. The gap must stay open although a
+   * historical record refers to the chunks. */
   Hand *hand = hand_with_past(0);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)), *value = g_strnfill(SIZE, 'v');
   put(hand, key, value);
@@ -322,7 +327,8 @@ static void test_gap_of_past_version(void) {
   g_autoptr(QfsRecord) copy = qfs_record_copy(hand_row(hand, 1, key));
   g_free(copy->key);
   copy->key = qfs_past_key(key, moment + 1);
-  copy->birth = moment; /* so that no sweep is quicker */
+  /* Place the copy in the snapshot, so that garbage collection does not remove it early. */
+  copy->birth = moment;
   for (guint node = 1; node <= 3; node++) {
     mem_disk_begin(hand->node[node].disk);
     mem_disk_set_row(hand->node[node].disk, key, before);
@@ -331,7 +337,9 @@ static void test_gap_of_past_version(void) {
   }
   g_assert_true(hand_start(hand));
   patch(hand, key, SIZE - 1, "v");
-  for (guint i = 0; i < 2; i++) { /* a run proves something of earlier epochs only */
+  /* Restart twice, because garbage collection can only prove gaps from earlier epochs to be
+   * empty. */
+  for (guint i = 0; i < 2; i++) {
     hand_run(hand, 5 * HAND_SECOND);
     hand_kill(hand);
     g_assert_true(hand_start(hand));
@@ -343,10 +351,11 @@ static void test_gap_of_past_version(void) {
   hand_free(hand);
 }
 
-/* ---- collecting ---- */
+/* ---- Garbage collection ---- */
 
 static void test_collected_without_a_node(void) {
-  /* The chunks of values that were patched, replaced and deleted go with their last moment. */
+  /* The chunks of patched, replaced and deleted values must be collected when the last snapshot
+   * that needs them is deleted, even while a node is unavailable. */
   Hand *hand = hand_with_past(0);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   hand_take_away(hand, 5);
@@ -381,7 +390,8 @@ static void test_collected_without_a_node(void) {
 }
 
 static void test_renamed_while_swept(void) {
-  /* The holders of the new name are asked before the rename, and those of the old one after it. */
+  /* Garbage collection asks the replicas of a value's new name before a rename, and those of its
+   * old name after the rename. It must not remove the value's chunks. */
   Hand *hand = hand_with_past(0);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   hand->replicas = 2;
@@ -406,7 +416,8 @@ static void test_renamed_while_swept(void) {
 }
 
 static void test_pinned_beside_the_past(void) {
-  /* A reader has a version that no record has any more, while an older one is in a snapshot. */
+  /* A reader has pinned a version that is then deleted, while a snapshot keeps an older version
+   * of the same value. Garbage collection must keep the reader's chunks. */
   Hand *hand = hand_with_past(0);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)), *value = g_strnfill(SIZE, 'v');
   put(hand, key, value);
@@ -426,7 +437,7 @@ static void test_pinned_beside_the_past(void) {
   hand_free(hand);
 }
 
-/* ---- automatic moments ---- */
+/* ---- Automatic snapshots ---- */
 
 static gboolean has_moment_with(Hand *hand, const char *key, const char *value) {
   g_autoptr(GArray) moments = moments_of(hand);
@@ -448,7 +459,8 @@ static void test_first_change_of_a_mount(void) {
   hand_settle(hand, ALL);
   const guint before = count_moments(hand);
   hand_run(hand, 3 * STEP_US);
-  g_assert_cmpuint(count_moments(hand), ==, before); /* nothing has changed */
+  /* No snapshot is taken while nothing changes. */
+  g_assert_cmpuint(count_moments(hand), ==, before);
   g_assert_cmpint(hand_remove(hand, "key"), ==, QFS_OK);
   hand_settle(hand, ALL);
   g_assert_true(has_moment_with(hand, "key", "last"));
@@ -456,7 +468,8 @@ static void test_first_change_of_a_mount(void) {
 }
 
 static void test_thinning(void) {
-  /* A change every few seconds for three hours, with a node away and a wall clock that jumps. */
+  /* A key changes every five seconds for three hours, while one node is unavailable and the wall
+   * clock jumps. Automatic snapshots must be thinned out according to their age. */
   Hand *hand = hand_with_past(QFS_HISTORY_S_DEFAULT);
   hand_take_away(hand, 5);
   for (guint i = 0; i < 3 * 3600 / 5; i++) {
@@ -480,7 +493,8 @@ static void test_thinning(void) {
 }
 
 static void test_quiet_days(void) {
-  /* Nothing ends while nothing changes, and the first mistake after that can be undone. */
+  /* Snapshots must not expire while nothing changes, so that the first accidental delete after a
+   * long pause can be undone. */
   Hand *hand = hand_with_past(60);
   put(hand, "key", "friday");
   hand_run(hand, 1000 * HAND_SECOND);
@@ -511,7 +525,8 @@ static void test_giving_way(void) {
   hand_submit(hand, request);
   while (count_chunks(hand) > 0 && !hand_is_answered(request))
     hand_run(hand, 1000);
-  for (guint node = 1; node <= 5; node++) /* the disks of the model do not count by themselves */
+  /* The in-memory disks do not update their free space, so the test does it. */
+  for (guint node = 1; node <= 5; node++)
     hand->node[node].disk->free_bytes = 1u << 29;
   g_assert_cmpint(hand_wait(hand, request), ==, QFS_OK);
   g_assert_cmpuint(count_moments(hand), <, before);
@@ -520,7 +535,7 @@ static void test_giving_way(void) {
   hand_free(hand);
 }
 
-/* ---- losses ---- */
+/* ---- Data loss ---- */
 
 static void test_lost_is_an_error(void) {
   Hand *hand = hand_with_past(0);
@@ -551,7 +566,8 @@ static void test_lost_is_an_error(void) {
 }
 
 static void test_patches_stay(void) {
-  /* A moment ends, and the sweep looks at a value whose chunk lies below a patch. */
+  /* A snapshot is deleted, and garbage collection examines a value that has a patch on top of a
+   * chunk. The chunk below the patch must be kept. */
   Hand *hand = hand_with_past(0);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   put(hand, "key", value);
@@ -573,7 +589,9 @@ static void test_patches_stay(void) {
 }
 
 static void test_late_reader(void) {
-  /* The chunk of a version was replaced and discarded. Below it lies the one that a moment keeps. */
+  /* A reader requests a version whose chunk has been replaced and discarded, while a snapshot
+   * keeps an older row of that chunk. The read must fail and must not return the snapshot's
+   * bytes. */
   Hand *hand = hand_with_past(0);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   put(hand, "key", value);
@@ -594,8 +612,9 @@ static gboolean has_sent_more_to_4(Hand *hand, gconstpointer applies) {
 }
 
 static void test_void_moment(void) {
-  /* Only node 4 gets the record of an automatic moment, and a start does without it. Then all nodes
-   * of that start are evicted. What else node 4 has counts again, but not the moment. */
+  /* Only node 4 receives the record of an automatic snapshot, and the store restarts without
+   * that node. All nodes of that start are then evicted. The other rows of node 4 become valid
+   * again, but the snapshot must not reappear. */
   Hand *hand = hand_of_past(5, 3600);
   put(hand, "key", "value");
   hand_run(hand, STEP_US / 2);
@@ -604,7 +623,8 @@ static void test_void_moment(void) {
   hand_run_until(hand, has_sent_more_to_4, GUINT_TO_POINTER(hand->sent[4][QFS_MESSAGE_APPLY]));
   hand_run(hand, HAND_SECOND / 100);
   hand_kill(hand);
-  for (guint node = 1; node <= 5; node++) /* 2 and 4 learn the next view, and do not catch up */
+  /* Let nodes 2 and 4 learn the next view, but keep them from catching up. */
+  for (guint node = 1; node <= 5; node++)
     hand_lose(hand, node, node % 2 == 0 ? HAND_TYPE(INTENTS) | HAND_TYPE(SCAN_RECORDS) : 0);
   hand->away = NODES(2, 4);
   g_assert_true(hand_start(hand));
@@ -625,8 +645,8 @@ static void test_void_moment(void) {
 }
 
 static void test_scrub_beside_garbage(void) {
-  /* A past version that no moment shows waits for the sweep. One holder has discarded a chunk of it
-   * already: a scrub does not give that back. */
+  /* A historical version that no snapshot needs is waiting for garbage collection, and one
+   * replica has already discarded one of its chunks. A scrub must not restore that chunk. */
   Hand *hand = hand_with_past(0);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2, 3)), *value = g_strnfill(SIZE, 'v');
   put(hand, key, value);

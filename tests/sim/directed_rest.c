@@ -1,5 +1,7 @@
-/* directed_rest.c - nodes that are lost while the daemon is not there: what was settled is
- * available whoever is missing, and what was not is never taken for older than it is (cluster/replicas/replication/idle.c). */
+/* directed_rest.c - tests the loss of nodes while the daemon is stopped
+ * (cluster/replicas/replication/idle.c). Durable data must stay available whichever minority of
+ * nodes is missing. A key with a write that was not yet durable must never return an older
+ * version. */
 #include "hand.h"
 
 #define N_KEYS 20
@@ -35,14 +37,15 @@ static void end(Hand *hand, Way way) {
     hand_kill(hand);
     return;
   }
-  hand_run(hand, HAND_SECOND); /* of quiet */
+  hand_run(hand, HAND_SECOND); /* Let the store become idle. */
   if (way == KILLED)
     hand_kill(hand);
   else
     hand_lose_power(hand, 0);
 }
 
-/* Each way to end, then each choice of so many nodes that are gone. */
+/* Combines each way of ending the daemon with each set of `lost` missing nodes, and checks that
+ * all keys stay readable and writable. */
 static void check_losses(guint nodes, guint replicas, guint lost) {
   for (Way way = CLEAN; way < WAYS; way++)
     for (QfsNodeSet away = 1; away < QFS_NODE_BIT(nodes + 1); away++) {
@@ -56,7 +59,8 @@ static void check_losses(guint nodes, guint replicas, guint lost) {
       assert_all(hand, "value");
       put_all(hand, "newer");
       assert_all(hand, "newer");
-      end(hand, way); /* the same once more: what is written without them is settled, too */
+      /* Restart again, because writes made without the missing nodes must become durable too. */
+      end(hand, way);
       g_assert_true(hand_start(hand));
       assert_all(hand, "newer");
       hand->away = 0;
@@ -73,7 +77,8 @@ static void test_three_of_seven(void) {
   check_losses(7, 4, 3);
 }
 
-/* From here on all others lose these requests; before that there was a rest. */
+/* Returns an idle store that contains `key`. From then on, the nodes numbered above `reached`
+ * drop requests of the types in `others_lose`. */
 static Hand *only_for(guint nodes, guint replicas, guint reached, const char *key,
                       guint others_lose) {
   Hand *hand = hand_new(nodes, replicas);
@@ -107,8 +112,8 @@ static char *key_of_first(guint nodes, QfsNodeSet owners) {
 }
 
 static void test_write_after_rest(void) {
-  /* Acknowledged by nodes 1 and 2 after a rest, and not settled: a start without them knows that
-   * there may be something. */
+  /* After an idle period, nodes 1 and 2 acknowledge a write that does not become durable. A
+   * start without those nodes must block the key, because a newer version may exist. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 3));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY));
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
@@ -119,14 +124,14 @@ static void test_write_after_rest(void) {
 }
 
 static void test_not_before_others_know(void) {
-  /* While only nodes 1 and 2 know that a rest has ended nothing is acknowledged. */
+  /* No write may be acknowledged while only nodes 1 and 2 know that the idle period has ended. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 3));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY) | HAND_TYPE(WAKE));
   QfsRequest *request = hand_put_request(key, "new");
   hand_submit(hand, request);
   hand_run(hand, HAND_SECOND / 10);
   g_assert_false(hand_is_answered(request));
-  hand_lose(hand, 5, 0); /* what it was told is repeated */
+  hand_lose(hand, 5, 0); /* The coordinator repeats its WAKE request, which now reaches node 5. */
   g_assert_cmpint(hand_wait(hand, request), ==, QFS_OK);
   hand_kill(hand);
   start_without(hand, 2, key);
@@ -134,8 +139,9 @@ static void test_not_before_others_know(void) {
 }
 
 static void test_synced_after_rest(void) {
-  /* fsync(2) after a rest: what nodes 1 and 2 have on stable storage is not forgotten by a loss of
-   * power at the others. */
+  /* After an idle period, fsync(2) puts a write on stable storage on nodes 1 and 2. After a
+   * power failure, the other nodes must still know that the store was not idle, and must block
+   * the key. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 3));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY));
   hand_lose(hand, 3, HAND_TYPE(APPLY) | HAND_TYPE(SYNC));
@@ -159,8 +165,9 @@ static void replace(Hand *hand, guint node) {
 }
 
 static void test_replaced_after_rest(void) {
-  /* Nodes 1 to 3 were told that a rest has ended, and 1 and 2 have what was written. Node 3 is
-   * replaced, and is not told so again: it knows it by the view. */
+  /* Nodes 1 to 3 know that an idle period has ended, and nodes 1 and 2 have a new write. Node 3
+   * is then rebuilt and receives no further WAKE request. It must learn from the view that the
+   * store is not idle. */
   g_autofree char *key = key_of_first(5, NODES(1, 2, 4));
   Hand *hand = only_for(5, 3, 2, key, HAND_TYPE(APPLY) | HAND_TYPE(WAKE));
   hand_lose(hand, 3, 0);

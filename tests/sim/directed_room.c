@@ -1,11 +1,12 @@
-/* directed_room.c - disks that fill up where nobody can take the place of who is on them
- * (disk_space.c): writes end with QFS_NO_SPACE, deletes go on, and so does a start. */
+/* directed_room.c - tests full disks on nodes that no other node can replace (disk_space.c).
+ * Writes must fail with QFS_NO_SPACE, but deletes and restarts must still work. */
 #include "cluster/replicas/replication/replicated_write.h"
 #include "hand.h"
 
 #define SIZE 200000
 #define PLENTY (1u << 29)
-#define FOR_WHAT_IS_OWED (4u << 20) /* and for nothing new */
+/* Free space that suffices for pending writes but not for new ones. */
+#define FOR_WHAT_IS_OWED (4u << 20)
 
 static Hand *hand_new_of_three(void) {
   Hand *hand = hand_new(5, 3);
@@ -17,13 +18,14 @@ static Hand *hand_new_of_three(void) {
 }
 
 static void test_one_full(void) {
-  /* Two nodes are away and the disk of a third is full: two of the three holders would acknowledge
-   * everything. But the third would owe it, and can't be done without. */
+  /* Two nodes are unavailable and the disk of a third is full. The other two replicas could
+   * acknowledge writes, but these would pile up for the full node, which cannot be replaced. New
+   * writes must therefore be refused. */
   Hand *hand = hand_new_of_three();
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "old", value), ==, QFS_OK);
   hand->node[3].disk->free_bytes = FOR_WHAT_IS_OWED;
-  /* that the disk is full need not be known yet */
+  /* The first write may succeed, because the coordinator may not know yet that the disk is full. */
   const QfsStatus first = hand_put(hand, "first", value);
   g_assert_true(first == QFS_OK || first == QFS_NO_SPACE);
   g_assert_cmpint(hand_put(hand, "second", value), ==, QFS_NO_SPACE);
@@ -34,7 +36,8 @@ static void test_one_full(void) {
   hand_assert_value(hand, "old", value);
   g_assert_cmpint(hand_remove(hand, "old"), ==, QFS_OK);
   hand->node[3].disk->free_bytes = PLENTY;
-  g_assert_cmpint(hand_put(hand, "second", value), ==, QFS_OK); /* at once */
+  /* Writes must succeed as soon as there is disk space again. */
+  g_assert_cmpint(hand_put(hand, "second", value), ==, QFS_OK);
   hand->away = 0;
   hand_settle(hand, qfs_set_all(5));
   hand_assert_value(hand, "second", value);
@@ -42,8 +45,8 @@ static void test_one_full(void) {
 }
 
 static void test_garbage(void) {
-  /* All disks are full, and a value is deleted. What is written then waits until its chunks are
-   * gone. */
+  /* All disks are full, and a large value is deleted. The next write must wait until the value's
+   * chunks have been collected, and then succeed. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "old", value), ==, QFS_OK);
@@ -62,8 +65,8 @@ static void test_garbage(void) {
 }
 
 static void test_delete(void) {
-  /* A node that can't be done without refuses so much that nothing more is sent: but a delete is,
-   * which ends that. */
+  /* An indispensable node refuses so many chunks that new writes must wait. A delete must still
+   * be sent, and it clears enough of the backlog for a waiting write to proceed. */
   Hand *hand = hand_new_of_three();
   g_autofree char *value = g_strnfill(1 << 20, 'v');
   hand->full = NODES(3);
@@ -84,8 +87,8 @@ static void test_delete(void) {
 }
 
 static void test_behind_stuck(void) {
-  /* One of two holders has no space for a rename, which keeps its keys locked. Who waits for those
-   * is answered all the same. */
+  /* One of two replicas has no disk space for a rename, which therefore keeps its keys locked. A
+   * request that waits for those keys must still be answered in time. */
   Hand *hand = hand_new(2, 2);
   g_assert_cmpint(hand_put(hand, "a", "value"), ==, QFS_OK);
   hand->full = NODES(1);
@@ -104,7 +107,8 @@ static void test_behind_stuck(void) {
 }
 
 static void test_behind_refused(void) {
-  /* Requests that saw a write which is then refused decide anew: nothing of it shows. */
+  /* Requests have seen a pending write that is then refused. They must be evaluated again, so
+   * that the refused write leaves no trace. */
   Hand *hand = hand_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v'), *twice = g_strnfill(2 * SIZE, 'v');
   g_assert_cmpint(hand_put(hand, "long", value), ==, QFS_OK);
@@ -116,7 +120,8 @@ static void test_behind_refused(void) {
   g_assert_cmpint(hand_rmdir(hand, "new"), ==, QFS_NOT_FOUND);
   g_assert_cmpint(hand_wait(hand, refused), ==, QFS_NO_SPACE);
 
-  hand->read_us = HAND_SECOND / 10; /* the second append still reads the last chunk */
+  /* Slow down reads, so that the second append is still reading when the first is refused. */
+  hand->read_us = HAND_SECOND / 10;
   refused = hand_append_request("long", "refused");
   QfsRequest *append = hand_append_request("long", value);
   hand_submit(hand, refused);

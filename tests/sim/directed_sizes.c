@@ -1,5 +1,5 @@
-/* directed_sizes.c - the store has other N or K since a node was away (resize.c, recovery.c,
- * catchup.c). */
+/* directed_sizes.c - tests changes of the number of nodes or replicas while a node is
+ * unavailable (resize.c, recovery.c, catchup.c). */
 #include "hand.h"
 
 static gboolean are_3_left(Hand *hand, gconstpointer unused) {
@@ -12,8 +12,8 @@ static gboolean is_serving(Hand *hand, gconstpointer unused) {
 }
 
 static void test_straggler_first(void) {
-  /* Node 2 was away since the store had five nodes, and is the first to answer a start that knows
-   * of three. The others are waited for. */
+  /* Node 2 was unavailable while the store shrank from five nodes to three, and is the first to
+   * answer at the next start. Recovery must wait for the other nodes and must not fail. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
@@ -58,9 +58,9 @@ static void leave(Hand *hand, guint node, QfsNodeSet others) {
 }
 
 static void test_other_replicas(void) {
-  /* The store has more replicas since node 3 left: it must hold keys that it never had. It returns
-   * when those that are left in sync are too few to be whole from, and others are on their way
-   * back, too. */
+  /* The number of replicas grows while node 3 is unavailable, so that node must store keys that
+   * it never had. It returns together with other nodes, when the in-sync nodes alone lack some
+   * of those keys. It must have them once it is in sync. */
   Hand *hand = hand_new(7, 2);
   const QfsNodeSet others = NODES(1, 2, 4, 5, 6, 7);
   leave(hand, 3, others);
@@ -90,8 +90,9 @@ static gboolean asked_2_for_chunks(Hand *hand, gconstpointer before) {
 }
 
 static void test_more_again(void) {
-  /* One replica is to do, and then three again. Node 2, whose disk hangs, was asked for rows that
-   * it does not own any more: it is given them once more, and does not lose them by its answer. */
+  /* The store goes from three replicas to one and back to three. Node 2, whose disk hangs, is
+   * asked for its stray rows in between and then becomes their replica again. Its late answer
+   * must not cause those rows to be removed. */
   Hand *hand = hand_new(3, 3);
   hand->replicas = 1;
   g_autofree char *key = hand_key(hand, "key", NODES(1)), *value = g_strnfill(200000, 'v');
@@ -118,8 +119,9 @@ static gboolean asked_1_to_sync(Hand *hand, gconstpointer before) {
 }
 
 static void test_failure_at_the_end(void) {
-  /* More replicas: all copies are made, but not on stable storage everywhere, when a node fails.
-   * The move begins anew, without it, and comes to its end: then any two more may fail. */
+  /* The number of replicas grows, and a node fails when all copies are made but not yet durable.
+   * The rebalance must restart without that node and finish, so that the key survives two more
+   * failures. */
   Hand *hand = hand_new(7, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(2, 3));
   g_assert_cmpint(hand_put(hand, key, "value"), ==, QFS_OK);

@@ -1,12 +1,12 @@
-/* directed_slow.c - disks that hang, and nodes that are away: who is waited for and who not
- * (liveness.c). */
+/* directed_slow.c - tests when the store waits for hanging disks or unreachable nodes, and when
+ * it continues without them (liveness.c). */
 #include "hand.h"
 
 #define MS 1000
 
 static const guint owners[] = {1, 4, 5, 0};
 
-/* Five nodes, and a value that nodes 1, 4 and 5 own. */
+/* Returns a store with five nodes and one value, whose replicas are nodes 1, 4 and 5. */
 static Hand *hand_with(char **key) {
   Hand *hand = hand_new(5, 3);
   *key = hand_key(hand, "key", hand_nodes(owners));
@@ -32,7 +32,8 @@ static gint64 put_takes_us(Hand *hand, const char *key, const char *value, QfsSt
 }
 
 static void test_each_in_turn(void) {
-  /* One disk hangs: nobody waits for it, and its node returns when it answers. */
+  /* One disk hangs. Writes must not wait for it, and its node must return to the in-sync set
+   * when it responds again. */
   for (guint node = 1; node <= 5; node++) {
     g_autofree char *key = NULL;
     Hand *hand = hand_with(&key);
@@ -48,8 +49,8 @@ static void test_each_in_turn(void) {
   }
 }
 
-/* Writes 300 values of this length, one every millisecond, while node 2 answers late but within the
- * timeout. Returns TRUE if the node was given up. */
+/* Writes 300 values of this length, one every millisecond, while node 2 answers late but within
+ * the timeout. Returns TRUE if the node was removed from the in-sync set. */
 static gboolean is_given_up_after_values_of(gsize length) {
   g_autofree char *value = g_strnfill(length, 'v');
   Hand *hand = hand_new(3, 3);
@@ -68,13 +69,14 @@ static gboolean is_given_up_after_values_of(gsize length) {
 }
 
 static void test_back_pressure(void) {
-  /* A late node is given up only if its backlog makes new writes wait. */
+  /* A slow node is removed from the in-sync set only if its backlog makes new writes wait. */
   g_assert_false(is_given_up_after_values_of(10));
   g_assert_true(is_given_up_after_values_of(1 << 20));
 }
 
 static void test_two(void) {
-  /* Two of three owners: the others take over from them. */
+  /* The disks of two of a key's three replicas hang. Other nodes must take over, so that writes
+   * succeed. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 4, 5, 20 * HAND_SECOND);
@@ -87,8 +89,8 @@ static void test_two(void) {
 }
 
 static void test_unsettled(void) {
-  /* The newest version is at one node that is quick, and not known to be at another: who reads it
-   * while the slow ones are given up waits for those who take over from them. */
+  /* The newest version is known to be on only one responsive node. While the two hanging
+   * replicas are being replaced, reads must wait for the stand-ins and return that version. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   g_assert_cmpint(hand_put(hand, key, "new"), ==, QFS_OK);
@@ -101,8 +103,8 @@ static void test_unsettled(void) {
 }
 
 static void test_all(void) {
-  /* Whoever writes waits for as long as all disks hang, also many times the timeout; nobody is
-   * given up for that. */
+  /* All disks hang for many times the timeout. Requests must wait and then succeed, and all
+   * nodes must stay in sync. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 1, 5, 30 * HAND_SECOND);
@@ -121,8 +123,8 @@ static void test_all(void) {
 }
 
 static void test_needed_again(void) {
-  /* Nodes 4 and 5 were given up for their disks, and then a third one ends: what needs them waits
-   * until they are back. */
+  /* Nodes 4 and 5 are removed from the in-sync set because their disks hang, and then a third
+   * node fails. A write must wait until the two nodes are back. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 4, 5, 15 * HAND_SECOND);
@@ -134,9 +136,10 @@ static void test_needed_again(void) {
 }
 
 static void test_too_few_in_sync(void) {
-  /* All three nodes hold each key. Node 1 was given up for its disk. When it is back, node 2 is
-   * given up for its own, and node 1 hangs once more before it has caught up: node 3 alone is no
-   * quorum of any key, though 1 and 3 are a majority. */
+  /* All three nodes store every key. Node 1 is removed from the in-sync set because its disk
+   * hangs. When it returns, node 2 is removed for the same reason, and node 1 stalls again
+   * before it has caught up. Nodes 1 and 3 are a majority, but only node 3 counts towards a
+   * write quorum. A write must wait and then succeed. */
   for (guint later = 0; later <= 1; later++) {
     Hand *hand = hand_new(3, 3);
     g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
@@ -165,8 +168,9 @@ static gboolean is_open(Hand *hand, gconstpointer node) {
 }
 
 static void test_too_few_beside_joiner(void) {
-  /* The same when node 1 was down, and is catching up: with node 3 it is a majority, but it does
-   * not count for any key yet. Who writes waits for one of the others. */
+  /* Node 1 is catching up after a crash when the disk of node 2 hangs. Nodes 1 and 3 are a
+   * majority, but node 1 does not count towards a write quorum yet. A write must wait for node 1
+   * or node 2 and then succeed. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -183,14 +187,15 @@ static void test_too_few_beside_joiner(void) {
 }
 
 static void test_needed_for_majority(void) {
-  /* Four of seven nodes are there. One of them was given up for its disk, and hangs again before it
-   * has caught up: three hold every key and are a quorum of each, but no majority that could decide
-   * to go on without the others. */
+  /* Four of seven nodes are running. One of them was removed from the in-sync set because its
+   * disk hung, and stalls again before it has caught up. The other three are a write quorum, but
+   * not the majority that a view change needs. A write must wait for the fourth node. */
   Hand *hand = hand_new(7, 5);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(7));
   hand_stall(hand, 4, 5 * HAND_SECOND);
-  for (guint i = 0; i < 40; i++) /* each key has five of them */
+  /* Write two keys, because each is stored on only five of the seven nodes. */
+  for (guint i = 0; i < 40; i++)
     g_assert_cmpint(hand_put(hand, i % 2 ? "one" : "another", "new"), ==, QFS_OK);
   hand_run_until(hand, hand_is_without, GUINT_TO_POINTER(4));
   hand_slow_down(hand, 4, ~HAND_TYPE(HELLO), 5 * HAND_SECOND);
@@ -203,7 +208,8 @@ static void test_needed_for_majority(void) {
   hand_free(hand);
 }
 
-/* Renames there and back, all asked for at once: each waits until the one before has ended. */
+/* Submits `n` renames back and forth at once, each of which must wait for the previous one.
+ * Returns the total time. */
 static gint64 rename_takes_us(Hand *hand, guint n, QfsStatus wanted) {
   const gint64 before_us = hand->now_us;
   g_autoptr(GPtrArray) requests = g_ptr_array_new();
@@ -218,8 +224,9 @@ static gint64 rename_takes_us(Hand *hand, guint n, QfsStatus wanted) {
 }
 
 static void test_turns(void) {
-  /* No node takes long for anything, and thirty renames wait for one another, longer than a request
-   * may take: that is no node's absence. */
+  /* All nodes respond in time, but thirty renames wait for each other for longer than the
+   * request timeout. They must all succeed, because the delay is not caused by an unavailable
+   * node. */
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "key", "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
@@ -231,9 +238,9 @@ static void test_turns(void) {
 }
 
 static void test_learns_from_nobody(void) {
-  /* Nodes 2 and 3 were given up for their disks. Then nodes 1 and 4, which have what these missed,
-   * are cut off: without them nobody comes back, however quick the disks are, and so nobody waits
-   * for that. */
+  /* Nodes 2 and 3 are removed from the in-sync set because their disks hang. Then nodes 1 and 4,
+   * from which they would catch up, become unreachable. Waiting cannot help, so a write must
+   * fail on time. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   stall(hand, 2, 3, 5 * HAND_SECOND);
@@ -247,8 +254,9 @@ static void test_learns_from_nobody(void) {
 }
 
 static void test_slow_view(void) {
-  /* Two are cut off, and each of the two rounds of the view without them takes nearly as long as a
-   * node may be silent: the write outlasts its deadline. */
+  /* Two replicas become unreachable, and each of the two rounds of the view change takes almost
+   * as long as a node may be silent. The write must succeed, even though it exceeds its normal
+   * deadline. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   lose_all(hand, 4, 5);
@@ -261,8 +269,9 @@ static void test_slow_view(void) {
 }
 
 static void test_no_majority(void) {
-  /* Three of five are cut off: the clock ends what was sent, and what comes when it is known ends
-   * at once. That the disk of a fourth one hangs changes nothing. */
+  /* Three of five nodes become unreachable. A write that was already sent must end at its
+   * deadline, and later writes must fail immediately. The result must be the same if the disk of
+   * a fourth node hangs. */
   for (guint hangs = 0; hangs <= 1; hangs++) {
     g_autofree char *key = NULL;
     Hand *hand = hand_with(&key);
@@ -282,8 +291,8 @@ static gboolean was_asked(Hand *hand, gconstpointer unused) {
 }
 
 static void test_stuck_view(void) {
-  /* The third is cut off, too, when the view begins: nobody answers any more, and nobody is waited
-   * for. */
+  /* Two nodes are unreachable, and a third becomes unreachable when the view change begins. The
+   * view change cannot finish, so the write must end at its deadline. */
   g_autofree char *key = NULL;
   Hand *hand = hand_with(&key);
   lose_all(hand, 4, 5);
@@ -299,7 +308,8 @@ static void test_stuck_view(void) {
 }
 
 static void test_read_overtaken(void) {
-  /* A put overtakes a slow read, which finds a version that is not acknowledged. */
+  /* A put overtakes a slow read, which then finds a version that is not yet acknowledged. The
+   * get must return the old version. */
   Hand *hand = hand_new(1, 1);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, NODES(1));
@@ -320,8 +330,9 @@ static void test_read_overtaken(void) {
 }
 
 static void test_closing(void) {
-  /* A put was sent, and needs a node that was given up for its disk. The store closes, so that node
-   * will not catch up: the put ends at its deadline. */
+  /* A put that was already sent needs a node that was removed from the in-sync set because its
+   * disk hangs. The store shuts down, so that node will never catch up. The put must end at its
+   * deadline. */
   Hand *hand = hand_new(3, 3);
   hand_stall(hand, 1, 30 * HAND_SECOND);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);

@@ -1,5 +1,5 @@
-/* directed_starts.c - what a start decides about what it finds, and which nodes the next one meets
- * (recovery.c, degraded_start.c). */
+/* directed_starts.c - tests that the decisions of a recovery still hold when the next start
+ * finds different nodes (recovery.c, degraded_start.c). */
 #include "hand.h"
 
 #include <string.h>
@@ -13,7 +13,7 @@ static gboolean has_view(Hand *hand, gconstpointer in_sync) {
   return qfs_coordinator_in_sync(hand->coordinator) == *(const QfsNodeSet *)in_sync;
 }
 
-/* The node leaves S, and returns, but its catching up does not come to its end. */
+/* Makes the node leave the in-sync set and return, and keeps its catch-up from finishing. */
 static void leave_and_join(Hand *hand, guint node, QfsNodeSet others) {
   const guint before = hand->sent[node][QFS_MESSAGE_SYNC];
   hand->away = QFS_NODE_BIT(node);
@@ -25,8 +25,8 @@ static void leave_and_join(Hand *hand, guint node, QfsNodeSet others) {
     hand_run(hand, 1000);
 }
 
-/* Node 1 is left alone with the intent of a rename and its half of it: it was catching up then, and
- * the others lost it. */
+/* Leaves the intent of a rename, and the deletion of its source, only on node 1. That node is
+ * catching up during the rename, and a power failure takes the rename from all other nodes. */
 static void leave_half_at_1(Hand *hand, const char *from, const char *to) {
   const QfsNodeSet others = qfs_set_all(hand->nodes) & ~QFS_NODE_BIT(1);
   g_assert_cmpint(hand_put(hand, from, "value"), ==, QFS_OK);
@@ -39,7 +39,8 @@ static void leave_half_at_1(Hand *hand, const char *from, const char *to) {
   hand_lose_power(hand, QFS_NODE_BIT(1));
 }
 
-/* Nodes 5 to 7 stay away. */
+/* Starts the store without nodes 5 to 7, and kills the daemon before it has undone the half of a
+ * rename that only node 1 has. */
 static void cut_off_while_undoing(Hand *hand, const char *from, const char *to) {
   leave_half_at_1(hand, from, to);
   hand->away = NODES(5, 6, 7);
@@ -51,8 +52,9 @@ static void cut_off_while_undoing(Hand *hand, const char *from, const char *to) 
 }
 
 static void test_abandoned_while_blocked(void) {
-  /* A start meets node 1 and does without its batch; it can't say so for good, because three nodes
-   * are missing. It is cut off while node 1 catches up, and the next one meets the same. */
+  /* A start discards a rename that only node 1 has, but cannot make that decision final because
+   * three nodes are missing. The daemon is killed while node 1 catches up. The next start has
+   * the same nodes and must keep the rename discarded. */
   Hand *hand = hand_new(7, 5);
   g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3, 4, 5));
   g_autofree char *to = hand_key(hand, "to", NODES(2, 3, 4, 5, 6));
@@ -67,15 +69,16 @@ static void test_abandoned_while_blocked(void) {
   hand_free(hand);
 }
 
-/* Nodes 2 and 1 have left S, and are told what the others do; then "second", a name of a file, is
- * removed. Node 1 is told of that, and carries nothing out. */
+/* Returns a store in which nodes 2 and 1 have left the in-sync set and are catching up. The hard
+ * link "second" is then removed. Node 1 stores the intent of that removal but does not apply it. */
 static Hand *leave_intent_at_1(void) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "file", "value"), ==, QFS_OK);
   g_assert_cmpint(hand_link(hand, "file", "second"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(5));
   leave_and_join(hand, 2, NODES(1, 3, 4, 5));
-  g_assert_cmpint(hand_put(hand, "later", "x"), ==, QFS_OK); /* node 1 leaves after node 2 */
+  /* This write makes node 1 leave at a later sequence number than node 2. */
+  g_assert_cmpint(hand_put(hand, "later", "x"), ==, QFS_OK);
   hand_run(hand, HAND_SECOND);
   leave_and_join(hand, 1, NODES(3, 4, 5));
   hand_lose(hand, 1, HAND_TYPE(SYNC) | HAND_TYPE(COMMIT));
@@ -85,7 +88,7 @@ static Hand *leave_intent_at_1(void) {
   return hand;
 }
 
-/* A life without node 1; then nodes 1 and 2 are all that is left. */
+/* Runs the daemon once without node 1, and then evicts all nodes except nodes 1 and 2. */
 static void lose_all_in_sync(Hand *hand, const char *new_name) {
   hand_lose(hand, 1, 0);
   hand->away = QFS_NODE_BIT(1);
@@ -103,8 +106,8 @@ static void lose_all_in_sync(Hand *hand, const char *new_name) {
 }
 
 static void test_abandoned_at_straggler(void) {
-  /* The others lost the batch, and the life without node 1 did without it. Node 1 does not bring it
-   * back. */
+  /* Only node 1 keeps the intent of an unlink, and a daemon run without that node discards the
+   * unlink. A later recovery from nodes 1 and 2 must not apply it. */
   Hand *hand = leave_intent_at_1();
   hand_lose_power(hand, QFS_NODE_BIT(1));
   lose_all_in_sync(hand, "third");
@@ -115,7 +118,9 @@ static void test_abandoned_at_straggler(void) {
 }
 
 static void test_carried_out_before_straggler(void) {
-  /* The life without node 1 carried it out, and it stays so, though only node 2 knows of that. */
+  /* A daemon run without node 1 applies an unlink whose intent node 1 still has. After a
+   * recovery from nodes 1 and 2, the unlink must remain in effect, although only node 2 knows of
+   * it. */
   Hand *hand = leave_intent_at_1();
   hand_kill(hand);
   lose_all_in_sync(hand, "third");
@@ -126,9 +131,9 @@ static void test_carried_out_before_straggler(void) {
 }
 
 static void test_abandoned_then_united(void) {
-  /* A start does without the batch of node 1, and is cut off before what node 1 has done of it is
-   * undone. The next one has to unite it with others, as nodes were given up, and takes whatever it
-   * finds: but not half of the batch. */
+  /* A start discards a rename that only node 1 has, and is killed before undoing that node's
+   * half. After evictions, a degraded start must merge all available data. It must not apply
+   * half of the rename. */
   Hand *hand = hand_new(7, 5);
   g_autofree char *from = hand_key(hand, "from", NODES(1, 2, 3, 4, 5));
   g_autofree char *to = hand_key(hand, "to", NODES(2, 3, 4, 5, 6));
@@ -162,8 +167,8 @@ static gboolean has_mark(Hand *hand, gconstpointer mark) {
 }
 
 static void test_overtaken_intent(void) {
-  /* Node 3 still has the intent of a rename. That was carried out, and what it made is overwritten,
-   * and settled: a start writes nothing of it. */
+  /* Node 3 still has the intent of a finished rename, whose keys have since been overwritten
+   * durably. Recovery must remove the intent without writing its records again. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "from", "value"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -190,8 +195,9 @@ static void test_overtaken_intent(void) {
 }
 
 static void test_void_version(void) {
-  /* Only node 3 has a version, and a start does without it; nothing is written. The next one meets
-   * node 3, and not one of the two that went on: what was read since stays so. */
+  /* Only node 3 has a version, and a start without that node returns the older version and
+   * writes nothing. The next start has node 3 but lacks node 2. It must still return the older
+   * version. */
   Hand *hand = hand_new(3, 3);
   g_assert_cmpint(hand_put(hand, "key", "old"), ==, QFS_OK);
   hand_settle(hand, qfs_set_all(3));
@@ -215,8 +221,8 @@ static gboolean is_gone_at_2(Hand *hand, gconstpointer key) {
 }
 
 static void test_rolled_forward_by_half(void) {
-  /* Only node 1 has the intent. A start is cut off when it has written one half of the batch, and
-   * the next one does not meet node 1. */
+  /* Only node 1 has the intent of a rename. Recovery is killed after it has applied one half,
+   * and the next start lacks node 1. That start must still complete the rename. */
   Hand *hand = hand_new(6, 3);
   g_autofree char *from = hand_key(hand, "from", NODES(2, 3, 4)),
                   *to = hand_key(hand, "to", NODES(1, 5, 6));
@@ -267,8 +273,9 @@ static void assert_some(Hand *hand, const char *value) {
 }
 
 static void test_view_by_few(void) {
-  /* Coordinators die while they propose a view, which two nodes promised. The next one meets the
-   * other three, and what it acknowledges is the newest, whoever is met after that. */
+  /* The daemon is killed several times while proposing a view that only two nodes have promised.
+   * The next start uses the other three nodes. Its acknowledged writes must remain the newest,
+   * whichever nodes later starts find. */
   Hand *hand = hand_new(5, 3);
   put_some(hand, "old");
   hand_settle(hand, qfs_set_all(5));
@@ -278,7 +285,8 @@ static void test_view_by_few(void) {
   hand_crash(hand, 5);
   hand_run(hand, 50000);
   hand_kill(hand);
-  for (guint i = 0; i < 3; i++) { /* and so do those after it, each with a number of its own */
+  /* Three more starts are interrupted in the same way, each with its own epoch. */
+  for (guint i = 0; i < 3; i++) {
     hand_begin(hand);
     hand_run(hand, 50000);
     hand_kill(hand);
@@ -292,7 +300,8 @@ static void test_view_by_few(void) {
   hand_kill(hand);
   hand->away = NODES(4, 5);
   hand_lose(hand, 3, 0);
-  g_assert_false(hand_start(hand)); /* by the view of the first one it would */
+  /* This start would succeed if it wrongly used the view that was proposed first. */
+  g_assert_false(hand_start(hand));
   hand_kill(hand);
   hand->away = 0;
   g_assert_true(hand_start(hand));
@@ -302,7 +311,8 @@ static void test_view_by_few(void) {
 }
 
 static void test_found_is_completed(void) {
-  /* What node 1 missed is completed there before anything is served. */
+  /* Node 1 has missed some writes when the daemon is killed. Recovery must send them to node 1
+   * before the store serves requests. */
   Hand *hand = hand_new(3, 3);
   for (guint i = 0; i < N_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
@@ -342,8 +352,8 @@ static void lose_at_2_to_5(Hand *hand, guint types) {
     hand_lose(hand, i, types);
 }
 
-/* A store of five nodes, not running, whose node 1 alone is told that all up to *out_mark is
- * settled; node 4 was catching up, and has a lower mark. */
+/* Returns a stopped store of five nodes in which only node 1 knows that the durable mark has
+ * reached *out_mark. Node 4 was catching up and has a lower mark. */
 static Hand *new_told_at_1(guint64 *out_mark) {
   Hand *hand = hand_new(5, 3);
   g_assert_cmpint(hand_put(hand, "first", "x"), ==, QFS_OK);
@@ -361,14 +371,14 @@ static Hand *new_told_at_1(guint64 *out_mark) {
 }
 
 static void test_marks_follow(void) {
-  /* Only node 1 is told what is settled. A life without it takes in node 4, which has all of that
-   * by other numbers, and then node 1. To the life after that node 4 does not look like an older
-   * copy. */
+  /* Only node 1 knows the latest durable mark. A daemon run without it admits node 4, which has
+   * the same data under other sequence numbers, and then admits node 1. The next run must not
+   * mistake node 4 for an older copy and wipe it. */
   guint64 mark;
   Hand *hand = new_told_at_1(&mark);
   hand->away = QFS_NODE_BIT(1);
   g_assert_true(hand_start(hand));
-  hand_lose(hand, 2, HAND_TYPE(SYNC)); /* nothing is settled from here on */
+  hand_lose(hand, 2, HAND_TYPE(SYNC)); /* From now on, the durable mark cannot advance. */
   const QfsNodeSet others = NODES(2, 3, 4, 5), all = qfs_set_all(5);
   hand_run_until(hand, has_view, &others);
   g_assert_cmpuint(hand_meta(hand, 4).mark, <, mark);
@@ -393,14 +403,14 @@ static gboolean are_told_of(Hand *hand, gconstpointer in_sync) {
 }
 
 static void test_unseen_view(void) {
-  /* Only node 1 is told what is settled. A life that began without it takes it in, and node 4, to
-   * which that view never comes. The next one goes by it, does without node 4, and takes it in
-   * again: it is no older copy. */
+  /* Only node 1 knows the latest durable mark. A daemon run that started without it admits node
+   * 1 and then node 4, which never receives that view. The next run starts without node 4 and
+   * admits it later. It must not mistake node 4 for an older copy and wipe it. */
   guint64 mark;
   Hand *hand = new_told_at_1(&mark);
   hand->away = NODES(1, 4);
   g_assert_true(hand_start(hand));
-  hand_lose(hand, 2, HAND_TYPE(SYNC)); /* nothing is settled from here on */
+  hand_lose(hand, 2, HAND_TYPE(SYNC)); /* From now on, the durable mark cannot advance. */
   const QfsNodeSet few = NODES(2, 3, 5), without_4 = NODES(1, 2, 3, 5), all = qfs_set_all(5);
   hand_run_until(hand, has_view, &few);
   hand_lose(hand, 5, HAND_TYPE(SYNC));
@@ -427,8 +437,9 @@ static gboolean has_3_nodes(Hand *hand, gconstpointer unused) {
 }
 
 static void test_fewer_nodes(void) {
-  /* The store has three nodes now, and two of them fail before that is proven to all. Those that go
-   * are still needed: a majority of the five must agree that there are three. */
+  /* The store shrinks from five nodes to three, and two of the three fail before the change is
+   * confirmed. The departing nodes must not be removed yet, because a majority of the five must
+   * agree on the new size. */
   Hand *hand = hand_new(5, 3);
   put_some(hand, "value");
   hand_settle(hand, qfs_set_all(5));
@@ -457,7 +468,8 @@ static gboolean is_sole_member(Hand *hand, gconstpointer node) {
 
 static void test_degraded_start_cut_off(void) {
   /* Node 3 has left the in-sync set, and node 1 is lost. A degraded start makes node 2 the only
-   * member, and is killed. The next start meets the same nodes, and needs no others. */
+   * in-sync node and is then killed. The next start has the same nodes and must succeed without
+   * any others. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *before = hand_key(hand, "before", NODES(1, 3));
   g_autofree char *after = hand_key(hand, "after", NODES(1, 3));
@@ -484,8 +496,9 @@ static gboolean is_in_sync(Hand *hand, gconstpointer node) {
 }
 
 static void test_latecomer_with_newer_view(void) {
-  /* Node 1 has left the in-sync set. The next start meets it alone, and node 3 is evicted: by node
-   * 1's view all are in sync. Then node 2 comes, which knows better. */
+  /* Node 1 has left the in-sync set, but its own view says that all nodes are in sync. The next
+   * start finds only node 1, and node 3 is evicted. When node 2 arrives, recovery must adopt its
+   * newer view. */
   Hand *hand = hand_new(3, 2);
   g_autofree char *key = hand_key(hand, "key", NODES(1, 2));
   g_assert_cmpint(hand_put(hand, key, "old"), ==, QFS_OK);

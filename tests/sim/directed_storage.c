@@ -1,15 +1,15 @@
-/* directed_storage.c - scenarios of one replica on SQLite, over files that fail and lose power
- * (sim_vfs.h). */
+/* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors and
+ * power failures (sim_vfs.h). */
 #include "hand.h"
 #include "sim_vfs.h"
 
 #include <glib/gstdio.h>
 
-/* What is lost by a failing disk is drawn: each scenario is tried with so many draws. */
+/* Number of seeds per scenario. Each seed makes the failing disk lose different data. */
 #define DRAWS 80
 
 typedef struct {
-  char *dir; /* for the lock file; the others are in the volume */
+  char *dir; /* Real directory for the lock file. All other files are in the simulated volume. */
   SimVolume *volume;
   QfsReplica *replica;
 } Disk;
@@ -27,14 +27,14 @@ static void disk_begin(Disk *disk, guint64 seed) {
   disk_open(disk);
 }
 
-/* Its process is killed: nothing that closing does reaches the files. */
+/* Closes the replica as if its process were killed, so that closing writes nothing to the files. */
 static void disk_kill(Disk *disk) {
   disk->volume->dead = TRUE;
   g_clear_pointer(&disk->replica, qfs_replica_close);
   disk->volume->dead = FALSE;
 }
 
-/* ... with its machine, and comes back. */
+/* Simulates a power failure and reopens the replica. */
 static void disk_lose_power(Disk *disk) {
   disk_kill(disk);
   sim_volume_lose_power(disk->volume);
@@ -64,7 +64,7 @@ static gboolean put(Disk *disk, const char *key, guint64 timestamp, gboolean dur
   return ok;
 }
 
-/* 0: there is none. */
+/* Returns the timestamp of the key's record, or 0 if there is no record. */
 static guint64 version(Disk *disk, const char *key) {
   g_autoptr(QfsRecord) record = NULL;
   g_assert_true(disk->replica->ops->record_get(disk->replica, key, &record, NULL));
@@ -72,9 +72,9 @@ static guint64 version(Disk *disk, const char *key) {
 }
 
 static void test_failed_sync(void) {
-  /* A sync fails: the kernel has dropped some of what it was to bring to the disk, which later
-   * syncs do not bring, while it still shows it. Whoever opens the replica afterwards and commits
-   * durably has promised all that he could see. */
+  /* A sync fails, and the kernel drops some writes that it still shows in its cache. After the
+   * replica has been reopened and has made a durable commit, all data that it can read must
+   * survive a power failure. */
   guint n_failed = 0;
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     Disk disk;
@@ -83,7 +83,7 @@ static void test_failed_sync(void) {
       g_assert_true(put(&disk, "a", i, TRUE));
     for (guint i = 6; i <= 9; i++)
       g_assert_true(put(&disk, i % 2 ? "a" : "b", i, FALSE));
-    disk.volume->fail_in = 2; /* the log's write, and its sync */
+    disk.volume->fail_in = 2; /* Let the write to the log succeed and its sync fail. */
     if (!put(&disk, "c", 10, TRUE)) {
       n_failed++;
       g_assert_false(disk.replica->ops->begin(disk.replica, NULL));
@@ -104,8 +104,7 @@ static void test_failed_sync(void) {
 }
 
 static void test_beginning(void) {
-  /* The power fails: what is left is a beginning of what was committed, with all that was durable,
-   * wherever it was. */
+  /* A power failure must leave a prefix of the commits that includes the last durable commit. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     Disk disk;
     disk_begin(&disk, seed);
@@ -113,7 +112,7 @@ static void test_beginning(void) {
       g_assert_true(put(&disk, i % 2 ? "odd" : "even", i, i == 20 + seed % 20));
     disk_kill(&disk);
     disk_open(&disk);
-    /* the death of the process alone loses nothing */
+    /* Killing the process without a power failure must lose nothing. */
     g_assert_cmpuint(version(&disk, "even"), ==, 60);
     for (guint64 i = 61; i <= 70; i++)
       g_assert_true(put(&disk, i % 2 ? "odd" : "even", i, FALSE));
@@ -126,9 +125,11 @@ static void test_beginning(void) {
 }
 
 #define MIX_KEYS 4
-#define LONG_BYTES 80000 /* goes to the tables at once */
+/* Values of this size bypass the redo log and go directly to the SQLite tables. */
+#define LONG_BYTES 80000
 
-/* Put i of the mix is of key i % MIX_KEYS. */
+/* Writes version `i` of the key with index i % MIX_KEYS, with a large value if `is_long` is
+ * TRUE. */
 static gboolean put_mixed(Disk *disk, guint64 i, gboolean is_long, gboolean durable) {
   static const char *const keys[MIX_KEYS] = {"m0", "m1", "m2", "m3"};
   if (!is_long)
@@ -152,7 +153,8 @@ static void move_into_tables(Disk *disk) {
   g_assert_true(disk->replica->ops->record_scan(disk->replica, 0, NULL, 1, rows, &more, NULL));
 }
 
-/* The last put of those that are there, which must be all up to it. */
+/* Returns the number of the last write that survived, and checks that no earlier write is
+ * missing. */
 static guint64 last_of_mix(Disk *disk) {
   guint64 found[MIX_KEYS], last = 0;
   for (guint i = 0; i < MIX_KEYS; i++) {
@@ -165,8 +167,9 @@ static guint64 last_of_mix(Disk *disk) {
 }
 
 static void test_promises(void) {
-  /* The same of what is durable and what is not, in the log and in the tables, moved now and then,
-   * through several lives of the process and losses of power. */
+  /* Random durable and non-durable writes go to the redo log and to the tables, with occasional
+   * flushes and process kills. Each power failure must leave a prefix of the commits that
+   * includes the last durable commit. */
   for (guint64 seed = 1; seed <= 2 * DRAWS; seed++) {
     g_autoptr(GRand) dice = g_rand_new_with_seed((guint32)seed);
     guint64 i = 0;
@@ -189,13 +192,14 @@ static void test_promises(void) {
       disk_lose_power(&disk);
       g_assert_cmpuint(last_of_mix(&disk), >=, promised);
       i = last_of_mix(&disk);
-      g_assert_true(put_mixed(&disk, ++i, FALSE, TRUE)); /* what was seen is promised with it */
+      /* This durable commit also makes all surviving writes durable. */
+      g_assert_true(put_mixed(&disk, ++i, FALSE, TRUE));
     }
     disk_end(&disk);
   }
 }
 
-/* Version i of a value in one chunk, filled with i, and record i that names it. */
+/* Commits version `i` of a value, as one record and one chunk that is filled with the byte `i`. */
 static gboolean put_with_chunk(Disk *disk, guint64 i, gboolean durable) {
   const QfsReplicaOps *ops = disk->replica->ops;
   g_autoptr(QfsRecord) record = qfs_record_new("value");
@@ -217,7 +221,8 @@ static gboolean trim_chunks(Disk *disk, guint64 keep) {
          ops->commit(disk->replica, FALSE, NULL);
 }
 
-/* The record's version, whose chunk must be there, whole. */
+/* Returns the version of the value, or 0 if there is none. Checks that its chunk is present and
+ * intact. */
 static guint64 whole_version(Disk *disk) {
   const guint64 i = version(disk, "value");
   g_autoptr(QfsChunk) chunk = NULL;
@@ -241,8 +246,8 @@ static gboolean put_lost(Disk *disk, guint64 i) {
 }
 
 static void test_lost_chunk(void) {
-  /* A node is told that a chunk is lost: it keeps a good copy, and who reads what it does not have
-   * gets an error. Scans tell both as they are. */
+  /* A replica is told to mark a chunk as lost. It must keep a good copy if it has one, and
+   * otherwise reads of the chunk must fail. Scans must report both cases correctly. */
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
   g_autoptr(GError) error = NULL;
   QfsChunk *chunk = NULL;
@@ -259,14 +264,16 @@ static void test_lost_chunk(void) {
   g_assert_cmpuint(rows->len, ==, 2);
   g_assert_nonnull(((QfsChunk *)rows->pdata[0])->data);
   g_assert_null(((QfsChunk *)rows->pdata[1])->data);
-  g_assert_true(put_with_chunk(&disk, 2, FALSE)); /* a good copy has returned */
+  /* A good copy replaces the placeholder for the lost chunk. */
+  g_assert_true(put_with_chunk(&disk, 2, FALSE));
   g_assert_cmpuint(whole_version(&disk), ==, 2);
   disk_end(&disk);
 }
 
 static void test_bytes(void) {
-  /* Whatever version of a value a loss of power leaves, its bytes are there, though they were
-   * written beside the tables and the log, and though the room of older versions is used again. */
+  /* Whichever version of a value survives a power failure must have its bytes. This must hold
+   * although chunks are stored outside the tables and the redo log, and although the disk space
+   * of older versions is reused. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     g_autoptr(GRand) dice = g_rand_new_with_seed((guint32)seed);
     guint64 i = 0;
@@ -305,12 +312,15 @@ static void put_patch(Disk *disk, guint64 i) {
 }
 
 static void test_shared_block(void) {
-  /* Patches share a block. A start knows the later ones from the redo log, and removes them before
-   * the search has found the first one. Then the blocks that seem free are written again. */
+  /* Three patches share a block. After a restart, the two later patches are replayed from the
+   * redo log and removed before the search for used blocks has found the first. New writes must
+   * not overwrite the first patch. */
   g_autoptr(QfsChunk) first = NULL;
   Disk disk;
   disk_begin(&disk, 1);
-  g_assert_true(put(&disk, "key", 1, TRUE)); /* a first transaction keeps its bytes in rows */
+  /* Commit a record first, because a replica's first transaction stores its bytes in rows and
+   * not in blocks. */
+  g_assert_true(put(&disk, "key", 1, TRUE));
   put_patch(&disk, 1);
   g_assert_true(disk.replica->ops->checkpoint(disk.replica, TRUE, NULL));
   put_patch(&disk, 2);
@@ -338,8 +348,9 @@ static void assert_patch(Disk *disk, guint64 i) {
 }
 
 static void test_copies(void) {
-  /* A sync of a few bytes flushes once, and a loss of power leaves only their copies in the log.
-   * Their blocks are taken afterwards, also where the end of the file is gone. */
+  /* A durable commit of a few bytes must need only one flush, so a power failure may leave only
+   * their copies in the redo log. Their blocks must still count as used afterwards, even if the
+   * end of the block file was lost. */
   for (guint64 seed = 1; seed <= DRAWS; seed++) {
     Disk disk;
     disk_begin(&disk, seed);
@@ -358,15 +369,17 @@ static void test_copies(void) {
 }
 
 static void test_unreadable_at_start(void) {
-  /* One read fails while the log is loaded, each in turn. The replica then does not open, or it has
-   * every write. */
+  /* Each read during the loading of the redo log is made to fail in turn. The replica must
+   * either refuse to open or have every write. */
   guint n_refused = 0;
   gboolean has_failed = TRUE;
   for (guint n = 1; has_failed; n++) {
     Disk disk;
     disk_begin(&disk, 1);
     for (guint64 i = 1; i <= 3; i++)
-      g_assert_true(put_with_chunk(&disk, i, i == 1)); /* a sync would copy the bytes */
+      /* Only the first write is durable, because a sync would copy the chunk's bytes into the
+       * redo log. */
+      g_assert_true(put_with_chunk(&disk, i, i == 1));
     disk_kill(&disk);
     disk.volume->read_fail_in = n;
     disk.replica = qfs_sqlite_replica_open(disk.dir, 1, FALSE, FALSE, NULL);

@@ -1,9 +1,9 @@
-/* disk.c - life of a node's disk, and looking at it from outside; see disk.h. */
+/* disk.c - creates, opens and damages a node's simulated disk, and reads it for the checks. */
 #include "disk_private.h"
 
 #include "sim.h"
 
-/* ---- life ---- */
+/* ---- Creating, opening and damaging a disk ---- */
 
 void sim_disk_close_peeks(SimDisk *disk) {
   g_clear_pointer(&disk->peek, qfs_replica_close);
@@ -11,8 +11,8 @@ void sim_disk_close_peeks(SimDisk *disk) {
   g_clear_pointer(&disk->stable, sim_volume_free);
 }
 
-/* A new file of the same name is another one: whoever looks at the deleted one must not be in its
- * way. */
+/* Closes the readers of the checks if a file was deleted while it was open, so that they do not
+ * interfere with a new file of the same name. */
 static void drop_orphans(SimDisk *disk) {
   if (disk->volume == NULL || disk->orphans == disk->volume->n_orphans)
     return;
@@ -49,7 +49,7 @@ void sim_disk_clear(SimDisk *disk) {
 
 QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error) {
   g_assert(!disk->writer_open);
-  sim_disk_close_peeks(disk); /* a damaged file may need to be opened alone */
+  sim_disk_close_peeks(disk); /* Opening a damaged database may require exclusive access. */
   if (disk->absent) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO, "injected: the directory is away");
     return NULL;
@@ -57,7 +57,8 @@ QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error) {
   disk->failed = disk->crashed = FALSE;
   disk->crash_point = SIM_CRASH_NONE;
   drop_orphans(disk);
-  if (disk->volume != NULL && !disk->volume->stay) /* a disk that broke, and was replaced */
+  /* A transient disk fault ends when the replica is reopened. */
+  if (disk->volume != NULL && !disk->volume->stay)
     disk->volume->fail_in = 0;
   QfsReplica *real = disk->mem != NULL
                          ? mem_replica_open(disk->mem)
@@ -146,13 +147,14 @@ void sim_disk_heal(SimDisk *disk) {
   disk->volume->fail_in = disk->volume->read_fail_in = 0;
 }
 
-/* ---- looking from outside ---- */
+/* ---- Reading the disk for the checks ---- */
 
 static gboolean may_be_unreadable(const SimDisk *disk) {
   return disk->lost || disk->rotten;
 }
 
-/* NULL: it was damaged. */
+/* Opens a reader for the checks. Returns NULL if the replica is missing or was deliberately
+ * damaged. */
 static QfsReplica *open_peek(SimDisk *disk, const char *dir) {
   g_autoptr(GError) error = NULL;
   QfsReplica *replica = qfs_sqlite_replica_open_reader(dir, &error);

@@ -1,16 +1,17 @@
-/* disk.h - one node's storage as the simulation sees it: a real replica behind injected faults.
+/* disk.h - the simulated storage of one node: a replica with fault injection.
  *
- * Owns: which storage a node has (the in-memory model or SQLite in a directory), the faults at each
- * of its steps, and looking at it from outside. Survives every node process and every daemon.
+ * A SimDisk owns the node's storage, which is either the in-memory model or a SQLite replica. It
+ * injects faults into the storage steps, and lets the checks inspect the data without going
+ * through the node. It outlives all node processes and daemon runs, and is used on one thread.
  *
- * Invariants, checked at every step
- *  D1. A stored record is never replaced by an older version, except by force, and by force only on
- *      a node that is not in sync.
- *  D2. Rows that exist are taken away only from a node that is not in sync; rows that were kept for
- *      others only when what was acknowledged has W holders without them.
- *  D3. A replica that never lost anything and was not given up is never wiped.
- *  D4. After a failed step the node comes back only by being opened again.
- *  D5. What a node promised never goes back: epochs, its view, its generation, the clock's ceiling.
+ * The run fails if a storage step violates one of these invariants:
+ *  D1. A stored record is replaced by an older version only by a forced write, and only on a
+ *      node that is not in sync.
+ *  D2. Live rows are removed only from a node that is not in sync. A row that a node kept as a
+ *      stand-in is removed only if the acknowledged version is on a write quorum without it.
+ *  D3. A replica is never wiped unless it has lost data or was evicted.
+ *  D4. After a failed step, the node works again only after its replica has been reopened.
+ *  D5. A node's stored epoch, view, generation and clock ceiling never decrease.
  */
 #pragma once
 
@@ -24,91 +25,111 @@ typedef enum { SIM_CRASH_NONE, SIM_CRASH_BEFORE_COMMIT, SIM_CRASH_AFTER_COMMIT }
 typedef struct {
   Sim *sim;
   guint node;
-  MemDisk *mem;      /* or */
-  char *dir;         /* SQLite */
-  SimVolume *volume; /* SQLite: its files */
-  QfsReplica *peek;  /* SQLite: looks from outside; opened when first used */
-  SimVolume *stable; /* SQLite: what is certainly on stable storage, as of `stable_syncs` */
+  MemDisk *mem;      /* The in-memory storage model, or NULL if the node uses SQLite. */
+  char *dir;         /* Directory of the SQLite replica, or NULL for in-memory storage. */
+  SimVolume *volume; /* The simulated files of the SQLite replica. */
+  QfsReplica *peek;  /* SQLite reader for the checks, opened on first use. */
+  /* View of the SQLite data that was certainly on stable storage as of `stable_syncs`. */
+  SimVolume *stable;
   QfsReplica *stable_peek;
   guint64 stable_syncs;
-  guint64 orphans; /* SQLite: volume->n_orphans when `peek` was opened */
+  guint64 orphans; /* Value of volume->n_orphans when `peek` was opened. */
   gboolean writer_open;
 
-  /* faults asked for */
-  gboolean absent;    /* cannot be opened */
-  gboolean full;      /* no space for anything new */
-  guint fail_in;      /* the n-th storage step from now fails (0: none), and so do all after it */
-  guint read_fail_in; /* the n-th direct read from now fails, once */
-  guint corrupt_in;   /* the n-th step or direct read from now finds damage (in-memory only) */
+  /* The following fields request faults. */
+  gboolean absent;    /* TRUE if opening the replica fails. */
+  gboolean full;      /* TRUE if the disk has no space for new data. */
+  guint fail_in;      /* If nonzero, the n-th storage step from now and all later steps fail. */
+  guint read_fail_in; /* If nonzero, the n-th direct read from now fails once. */
+  /* If nonzero, the n-th storage step or direct read from now reports corruption. Used only with
+   * in-memory storage. */
+  guint corrupt_in;
   SimCrashPoint crash_point;
-  guint crash_in; /* at the n-th commit from now */
+  guint crash_in; /* The node crashes at the n-th commit from now. */
 
-  /* what became of them, until the next opening */
+  /* The following fields record the effects of faults. `failed` and `crashed` are reset when the
+   * replica is reopened. */
   gboolean failed;
   gboolean crashed;
-  gboolean rolled_back;   /* ever lost something that had been committed */
-  gboolean dying;         /* its process is being killed: closing changes nothing */
-  gboolean lost;          /* lost something that counts as there until the node is in sync again */
-  gboolean ever_lost;     /* the same for good */
-  gboolean given_up;      /* evicted in this life of the daemon, and not wiped since */
-  gboolean fresh;         /* never in sync since the store got it */
-  gboolean rotten;        /* SQLite: damaged, and not replaced or wiped since */
-  GPtrArray *bad_chunks;  /* QfsChunk without data: rows that sim_disk_rot_chunk made unreadable */
-  GHashTable *planted;    /* keys whose rows sim_disk_plant changed */
-  GPtrArray *lost_chunks; /* QfsChunk without data: rows that sim_disk_lose_chunk took */
-  GHashTable *bad_rows;   /* key -> QfsRecord: records that sim_disk_rot_row made unreadable */
+  gboolean rolled_back; /* TRUE if the disk may ever have lost committed data. */
+  gboolean dying;       /* TRUE while the node is being killed, so that closing writes nothing. */
+  /* TRUE if a fault has destroyed data. The checks count that data as present until the node is
+   * in sync again. */
+  gboolean lost;
+  gboolean ever_lost; /* Set together with `lost`, but not reset when the node is in sync again. */
+  gboolean given_up;  /* TRUE if the node was evicted in this daemon run and not wiped since. */
+  gboolean fresh;     /* TRUE if the node has not been in sync since it was added to the store. */
+  /* TRUE if the SQLite files were corrupted and have not been replaced or wiped since. */
+  gboolean rotten;
+  GPtrArray *bad_chunks; /* Chunk rows corrupted by sim_disk_rot_chunk, as QfsChunk without data. */
+  GHashTable *planted;   /* Keys whose rows sim_disk_plant has changed. */
+  GPtrArray *lost_chunks; /* Chunk rows removed by sim_disk_lose_chunk, as QfsChunk without data. */
+  /* Maps each key that sim_disk_rot_row has corrupted to the QfsRecord that the row had before. */
+  GHashTable *bad_rows;
 
-  guint64 copy_generation;   /* of the copy that is kept */
-  gboolean collecting;       /* a PURGE is among the requests being handled */
-  guint64 wipe_incarnation;  /* of the node: asked for by the WIPE being handled */
-  guint64 wiped_incarnation; /* in which it was wiped last */
+  guint64 copy_generation;   /* The node's generation in the saved copy of its files. */
+  gboolean collecting;       /* TRUE if the node's current batch contains a PURGE request. */
+  guint64 wipe_incarnation;  /* Node incarnation named by the current WIPE request. */
+  guint64 wiped_incarnation; /* Node incarnation in which the replica was last wiped. */
 } SimDisk;
 
-/* dir NULL: in memory; else SQLite in that directory (taken over). */
+/* Initialises the disk. It uses in-memory storage if `dir` is NULL, and otherwise SQLite in that
+ * directory. Takes ownership of `dir`. */
 void sim_disk_init(SimDisk *disk, Sim *sim, guint node, char *dir);
+/* Frees the disk's storage. The node's writer must be closed. */
 void sim_disk_clear(SimDisk *disk);
 
-/* The node's writer. `create`: it may be new. */
+/* Opens the replica for writing, and creates it if necessary when `create` is TRUE. The caller
+ * closes the result. Returns NULL and sets `error` on failure. */
 QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error);
+/* Opens the replica for direct reads. The caller closes the result. Returns NULL and sets
+ * `error` on failure. */
 QfsReplica *sim_disk_open_reader(SimDisk *disk, GError **error);
 
-/* Loses a random part of what is not on stable storage. */
+/* Simulates a power failure by discarding a random part of the data that is not on stable
+ * storage. */
 void sim_disk_lose_power(SimDisk *disk);
-/* Something happens to the files of a node that is closed. In memory there is no file to cut or to
- * overwrite: they are gone then. FALSE: nothing happened. */
+/* Damages the files of a closed node. In-memory storage has no files to truncate or overwrite,
+ * so those kinds of damage erase it. Returns FALSE if nothing was damaged. */
 gboolean sim_disk_damage(SimDisk *disk, SimDamage damage);
-/* The row of `key`, if there is one, does not match its checksum any more; the node is open. FALSE:
- * none is there. */
+/* Corrupts the row of `key` on an open node, so that the row no longer matches its checksum.
+ * Returns FALSE if no row was corrupted. */
 gboolean sim_disk_rot_row(SimDisk *disk, const char *key);
-/* The same of some chunk row. */
+/* Corrupts a random chunk row on an open node. Returns FALSE if no row was corrupted. */
 gboolean sim_disk_rot_chunk(SimDisk *disk);
-/* The row of `key` silently becomes `record`; NULL: it is gone. Nothing tells it from what the node
- * did. FALSE: it can't be done. */
+/* Silently replaces the row of `key` with `record`, or removes the row if `record` is NULL. The
+ * result is indistinguishable from a write by the node. Returns FALSE if the change is not
+ * possible. */
 gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record);
-/* Some chunk row is silently gone, one that hides no older one of its index. FALSE: there is
- * none. */
+/* Silently removes a random chunk row, provided that the removal exposes no older row of the
+ * same chunk. Returns FALSE if no row was removed. */
 gboolean sim_disk_lose_chunk(SimDisk *disk);
-/* Is one of those rotten ones still there? */
+/* Returns TRUE if the disk still has a corrupted record or chunk row that was not repaired. */
 gboolean sim_disk_has_bad_rows(SimDisk *disk);
-/* Keeps a copy of the files as they are now. */
+/* Saves a copy of the current files, which SIM_DAMAGE_OLD_COPY restores later. */
 void sim_disk_keep_copy(SimDisk *disk);
-/* Is the copy from since the latest opening that a majority remembers? Then, with the same settled
- * mark, it looks like the file itself. */
+/* Returns TRUE if the saved copy has the node's current generation. If its durable mark is the
+ * same too, the store cannot distinguish the restored copy from the current files. */
 gboolean sim_disk_copy_is_recent(SimDisk *disk);
-/* What cannot be opened is set aside, as cluster/replicas/runtime/node_thread.c does. */
+/* Quarantines a replica that cannot be opened, as cluster/replicas/runtime/node_thread.c does. */
 void sim_disk_set_aside(SimDisk *disk);
-void sim_disk_heal(SimDisk *disk); /* ends the faults asked for */
+void sim_disk_heal(SimDisk *disk); /* Cancels all requested faults. */
 
-/* What it holds now, as committed; NULL: no row, or (after damage) none that can be read. */
+/* Returns a new reference to the committed record of `key`. Returns NULL if there is no row, or
+ * if damage has made the row unreadable. */
 QfsRecord *sim_disk_record(SimDisk *disk, const char *key);
-GPtrArray *sim_disk_past(SimDisk *disk); /* past versions and moments, without tails */
-/* What a power loss would certainly leave. */
+/* Returns a new array with the records of all historical versions and snapshots, without their
+ * inline data. */
+GPtrArray *sim_disk_past(SimDisk *disk);
+/* Returns a new reference to the record of `key` that would certainly survive a power failure,
+ * or NULL if there is none. */
 QfsRecord *sim_disk_durable_record(SimDisk *disk, const char *key);
-/* How many intents it holds. */
+/* Returns the number of intents stored on the disk. */
 guint sim_disk_intents(SimDisk *disk);
-/* What it knows of itself, as committed. FALSE: it cannot be read. */
+/* Reads the node's committed metadata. Returns FALSE if the metadata is unreadable. */
 gboolean sim_disk_meta(SimDisk *disk, QfsNodeMeta *out_meta);
-/* The names of all chunk rows, in the order of (object, index, version). */
+/* Returns a new array of all chunk rows without their data, sorted by object, index and version. */
 GPtrArray *sim_disk_chunks(SimDisk *disk);
-/* The newest chunk row for (object, index) that the spans have, or NULL. */
+/* Returns the newest row of chunk `index` of `object` whose version lies within `spans`, or NULL
+ * if there is none. The caller frees the result. */
 QfsChunk *sim_disk_chunk(SimDisk *disk, QfsObjectId object, guint64 index, GBytes *spans);

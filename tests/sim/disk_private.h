@@ -1,15 +1,19 @@
-/* disk_private.h - what the parts of disk.h share.
+/* disk_private.h - functions shared by the files that implement disk.h.
  *
- * disk.c  life, and looking from outside      fault_replica.c  the replica that a node has
- * disk_rot.c  rows that change silently
+ * disk.c creates, damages and inspects a disk. fault_replica.c implements the fault-injecting
+ * replica that a node uses. disk_rot.c corrupts and changes single rows. The invariants and the
+ * rules for threading and errors are those of disk.h.
  */
 #pragma once
 
 #include "disk.h"
 
-/* Takes over `real`. */
+/* Wraps `real` in a replica that injects the disk's faults and checks each step. Takes ownership
+ * of `real`. */
 QfsReplica *sim_fault_replica_new(SimDisk *disk, QfsReplica *real, gboolean reader);
 
-/* SQLite: a reader that is no node's; owned by the disk, NULL: nothing can be read. */
+/* Returns the SQLite reader that the checks use, or NULL if the replica is unreadable. The disk
+ * owns the reader. */
 QfsReplica *sim_disk_peek(SimDisk *disk);
+/* Closes the SQLite readers that the checks use. */
 void sim_disk_close_peeks(SimDisk *disk);

@@ -1,12 +1,13 @@
-/* disk_rot.c - rows of a node's disk that rot, change or go without anything that tells of it. */
+/* disk_rot.c - corrupts, changes or removes single rows on a node's disk without notifying the
+ * node. */
 #include "disk_private.h"
 
 #include "sim.h"
 
 #include <sqlite3.h>
 
-/* Runs a statement on the row of `key` beside the node's own connection, which is in no transaction
- * now. Nothing else is made durable by it. */
+/* Runs `sql` on the row of `key` through a separate SQLite connection. The node must not be in a
+ * transaction. The connection never syncs, so it makes none of the node's writes durable. */
 static gboolean change_in_file(SimDisk *disk, const char *key, const char *sql) {
   gsize dir_len;
   const char *name;
@@ -69,13 +70,14 @@ gboolean sim_disk_rot_row(SimDisk *disk, const char *key) {
   return TRUE;
 }
 
-/* The reader that looks from outside; *out_own is to be closed. NULL: nothing can be read. */
+/* Returns a reader that bypasses fault injection, or NULL if the replica is unreadable. The
+ * caller closes *out_own if it is not NULL. */
 static QfsReplica *looker(SimDisk *disk, QfsReplica **out_own) {
   *out_own = disk->mem != NULL ? mem_replica_open_reader(disk->mem) : NULL;
   return disk->mem != NULL ? *out_own : sim_disk_peek(disk);
 }
 
-/* Runs what `change` says of exactly this chunk row beside the node's own connection. */
+/* Applies the SQL statement `change` to one chunk row through a separate SQLite connection. */
 static gboolean change_chunk_in_file(SimDisk *disk, const QfsChunk *id, const char *change) {
   const guint64 sign = G_GUINT64_CONSTANT(1) << 63;
   sqlite3 *db = NULL;
@@ -185,7 +187,8 @@ gboolean sim_disk_has_bad_rows(SimDisk *disk) {
   while (g_hash_table_iter_next(&iter, &key, NULL))
     if (is_bad(disk, key))
       return TRUE;
-  /* A chunk that rotted elsewhere may have been copied here as a lost one. */
+  /* A chunk that was corrupted on another node may have been copied to this node as a
+   * placeholder for a lost chunk. */
   for (guint node = 1; node <= disk->sim->nodes_all; node++) {
     const GPtrArray *rotted = disk->sim->disk[node].bad_chunks;
     for (guint i = 0; i < rotted->len; i++)

@@ -1,22 +1,22 @@
-/* env_sim.c - QfsEnv over virtual time (cluster/replicas/protocol/env.h): the world that a
- * coordinator and its nodes see.
+/* env_sim.c - implements QfsEnv, the environment of the coordinator and its nodes, in virtual
+ * time.
  *
- * A message is an event at its arrival. What arrived at a node waits in its inbox until the node
- * takes some of it as a batch; a direct read is one event at the node and another at the
- * coordinator; an answered request is an event. So everything else can happen between any two of
- * these.
+ * The arrival of a message is an event. Messages wait in a node's inbox until the node handles
+ * some of them as a batch. A direct read is one event at the node and another at the
+ * coordinator, and the completion of a request is an event too. Any other event can therefore
+ * occur between any two of these steps.
  */
 #include "moments.h"
 #include "sim.h"
 
-/* Rarely a hop takes this much longer than usual, in usual latencies. */
+/* Factor by which an occasional slow message exceeds the usual latency. */
 #define STRAGGLER 20
 
 static Sim *sim_of(QfsEnv *env) {
   return (Sim *)env;
 }
 
-/* ---- clocks and chance ---- */
+/* ---- Clocks and random numbers ---- */
 
 static gint64 env_now_us(QfsEnv *env) {
   return sim_of(env)->now_us - sim_of(env)->monotonic_base_us;
@@ -35,7 +35,7 @@ static guint64 env_random(QfsEnv *env) {
 
 static void on_tick(Sim *sim, gpointer data) {
   if (GPOINTER_TO_SIZE(data) != sim->wake_id)
-    return; /* an earlier wish came in between */
+    return; /* A request for an earlier tick has replaced this one. */
   sim->wake_us = G_MAXINT64;
   qfs_coordinator_tick(sim->coordinator);
 }
@@ -53,7 +53,7 @@ static void env_wake_at(QfsEnv *env, gint64 at_us) {
 
 /* ---- links ---- */
 
-/* When something sent now over `link` arrives. */
+/* Returns the arrival time of a message that is sent over `link` now. */
 static gint64 arrival_us(Sim *sim, SimLink *link) {
   gint64 latency_us = sim_random_range(&sim->random, sim->latency_us / 4 + 1, sim->latency_us + 1);
   if (sim_random_below(&sim->random, 64) == 0)
@@ -67,12 +67,15 @@ static gint64 arrival_us(Sim *sim, SimLink *link) {
   return at_us;
 }
 
-/* How many copies of a message arrive: 0, 1, 2. */
+/* Returns how many copies of a message arrive: 0 if it is lost, 1 normally, or 2 if it is
+ * duplicated. */
 static guint copies(Sim *sim, const SimLink *link) {
   if (link->cut ||
       (link->loss_percent > 0 && sim_random_percent(&sim->random, link->loss_percent))) {
     sim->result->lost++;
-    if (!link->cut) /* a node that answers only its heartbeats looks like one with a slow disk */
+    /* A node behind a lossy link may answer only its heartbeats, and then looks like a node with
+     * a slow disk. */
+    if (!link->cut)
       sim->slow_until_us = MAX(sim->slow_until_us, sim->now_us);
     return 0;
   }
@@ -82,14 +85,15 @@ static guint copies(Sim *sim, const SimLink *link) {
   return twice ? 2 : 1;
 }
 
-/* When copy `i` of a message arrives. A second one may turn up long after. */
+/* Returns the delay of the i-th copy of a message. A duplicate may arrive much later than the
+ * original. */
 static gint64 copy_delay_us(Sim *sim, SimLink *link, guint i) {
   if (i > 0 && sim_random_percent(&sim->random, sim->ghost_percent))
     return sim_random_spread(&sim->random, 1 * SIM_MS, 4 * SIM_SECOND);
   return arrival_us(sim, link) - sim->now_us;
 }
 
-/* The first record or chunk of a message, for the trace; newly allocated. */
+/* Returns a newly allocated summary of a message's contents for the trace. */
 static char *first_of(const QfsMessage *m) {
   if (m->records != NULL && m->records->len > 0) {
     const QfsRecord *record = g_ptr_array_index(m->records, 0);
@@ -142,7 +146,7 @@ static void message_drop(gpointer message) {
   qfs_message_free(message);
 }
 
-/* A message on its way to a process of a node. */
+/* A message in transit to a particular incarnation of a node. */
 typedef struct {
   QfsMessage *message;
   guint64 process;
@@ -154,7 +158,8 @@ static void delivery_drop(gpointer data) {
   g_free(delivery);
 }
 
-/* A message reaches its node's inbox, if the process it was sent to still lives. */
+/* Adds a message to its node's inbox, provided that the process to which it was sent is still
+ * running. */
 static void on_request_arrives(Sim *sim, gpointer data) {
   Delivery *delivery = data;
   SimNode *node = &sim->node[delivery->message->node];
@@ -163,7 +168,8 @@ static void on_request_arrives(Sim *sim, gpointer data) {
     delivery_drop(delivery);
     return;
   }
-  if (delivery->message->type == QFS_MESSAGE_HEARTBEAT) { /* whatever the node and its disk do */
+  /* A heartbeat is answered immediately, even if the node is busy or its disk hangs. */
+  if (delivery->message->type == QFS_MESSAGE_HEARTBEAT) {
     sim->env.reply(&sim->env, qfs_message_new_reply(delivery->message));
     delivery_drop(delivery);
     return;
@@ -201,8 +207,8 @@ static void on_reply_arrives(Sim *sim, gpointer data) {
   qfs_coordinator_receive(sim->coordinator, data);
 }
 
-/* Called while the node handles a batch. A node that crashed in the middle says nothing any more.
- */
+/* Sends a node's reply to the coordinator. The reply is dropped if the node has crashed during
+ * the current batch. */
 static void env_reply(QfsEnv *env, QfsMessage *message) {
   Sim *sim = sim_of(env);
   SimNode *node = &sim->node[message->node];
@@ -215,7 +221,7 @@ static void env_reply(QfsEnv *env, QfsMessage *message) {
   qfs_message_free(message);
 }
 
-/* ---- a node at work ---- */
+/* ---- Handling batches on a node ---- */
 
 static void on_node_works(Sim *sim, gpointer data) {
   SimNode *node = data;
@@ -230,7 +236,7 @@ static void on_node_works(Sim *sim, gpointer data) {
     if (qfs_node_idle(node->node))
       sim_env_poke(sim, node);
   } else {
-    /* Usually all that waits, sometimes only the beginning of it. */
+    /* The node usually handles its whole inbox, but sometimes only the first few messages. */
     guint n = node->inbox->len;
     if (sim_random_percent(&sim->random, 20))
       n = 1 + sim_random_below(&sim->random, n);
@@ -289,8 +295,8 @@ static void on_read_answered(Sim *sim, gpointer data) {
   qfs_coordinator_read_done(sim->coordinator, read);
 }
 
-/* A hop of a direct read: usually no link at all, but a node's cut, lossy or slow link is its
- * reads', too. */
+/* Sends a direct read to a node or back. A real direct read uses no link, but the simulator
+ * applies the link's partitions, losses and delays to it. */
 static void read_goes(Sim *sim, SimLink *link, SimEventFn arrives, QfsRead *read) {
   if (copies(sim, link) == 0) {
     SIM_TRACE(sim, "read of %u lost: %s", read->node, read->key != NULL ? read->key : "chunks");
@@ -300,7 +306,7 @@ static void read_goes(Sim *sim, SimLink *link, SimEventFn arrives, QfsRead *read
   gint64 us = sim_random_range(&sim->random, 1, sim->read_us);
   if (link->delay_us > 0)
     us += sim_random_range(&sim->random, link->delay_us / 2, link->delay_us);
-  if (sim_random_below(&sim->random, 64) == 0) /* its disk has a bad moment */
+  if (sim_random_below(&sim->random, 64) == 0) /* Occasionally the disk is slow to answer a read. */
     us += sim_random_spread(&sim->random, SIM_MS, 200 * SIM_MS);
   sim_after_in_run(sim, us, arrives, read, read_drop);
 }
@@ -331,14 +337,15 @@ static void env_read(QfsEnv *env, QfsRead *read) {
   read_goes(sim_of(env), &sim_of(env)->node[read->node].to, on_read_runs, read);
 }
 
-/* ---- answers ---- */
+/* ---- Completing requests ---- */
 
 static void on_complete(Sim *sim, gpointer data) {
   QfsRequest *request = data;
   request->done(request, request->user_data);
 }
 
-/* The daemon died before the requester got the answer: it will never know. */
+/* Completes a request with QFS_UNKNOWN, because the daemon ended before the client received the
+ * answer. */
 static void complete_drop(gpointer data) {
   QfsRequest *request = data;
   request->status = QFS_UNKNOWN;
@@ -350,7 +357,7 @@ static void env_complete(QfsEnv *env, QfsRequest *request) {
   sim_after_in_run(sim, sim_random_range(&sim->random, 1, 30), on_complete, request, complete_drop);
 }
 
-/* ---- nodes' lives, and the log ---- */
+/* ---- Starting and stopping nodes, and logging ---- */
 
 static void env_node_start(QfsEnv *env, guint node, guint64 incarnation) {
   sim_node_start(sim_of(env), node, incarnation);

@@ -1,6 +1,6 @@
-/* fault_replica.c - a replica that fails when its disk was told to, and that is checked at every
- * step (disk.h, D1 to D5). The operations that change nothing but what the inner replica does are
- * at the end. */
+/* fault_replica.c - a wrapper around a replica that injects the faults requested in its SimDisk
+ * and checks each storage step against the invariants in disk.h. Operations that merely forward
+ * to the inner replica are at the end of the file. */
 #include "disk_private.h"
 
 #include "check.h"
@@ -12,9 +12,11 @@ typedef struct {
   SimDisk *disk;
   gboolean reader;
   gboolean in_transaction;
-  gboolean wrote;     /* something that needs space */
-  gboolean wiped;     /* in this transaction */
-  GPtrArray *watched; /* keys of which rows went in this transaction (D2) */
+  gboolean wrote; /* TRUE if this transaction has written data that needs disk space. */
+  gboolean wiped; /* TRUE if this transaction has wiped the replica. */
+  /* Keys whose rows this transaction has removed or reverted. At commit, their acknowledged
+   * versions must still be on a write quorum. */
+  GPtrArray *watched;
 } FaultReplica;
 
 static FaultReplica *fault(QfsReplica *self) {
@@ -37,7 +39,8 @@ static gboolean io_error(GError **error, const char *what) {
   return FALSE;
 }
 
-/* Every step of a writer passes here. FALSE: it fails. */
+/* Counts one storage step and injects any fault that is due. Returns FALSE and sets `error` if
+ * the step fails. */
 static gboolean step(QfsReplica *self, const char *what, GError **error) {
   SimDisk *disk = fault(self)->disk;
   if (is_corrupt_now(disk, what, error)) {
@@ -60,7 +63,8 @@ static gboolean space(QfsReplica *self, const char *what, GError **error) {
   if (!step(self, what, error))
     return FALSE;
   fault(self)->wrote = TRUE;
-  if (!fault(self)->disk->full || fault(self)->disk->mem == NULL) /* there the files are full */
+  /* With SQLite storage, the simulated files report the full disk themselves. */
+  if (!fault(self)->disk->full || fault(self)->disk->mem == NULL)
     return TRUE;
   g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE, "injected: disk full at %s",
               what);
@@ -107,7 +111,8 @@ static gboolean commit_inner(FaultReplica *replica, gboolean durable, GError **e
   if (!replica->inner->ops->commit(replica->inner, durable, error))
     return FALSE;
   replica->in_transaction = FALSE;
-  if (replica->wiped) { /* and checked (storage/sqlite/tables.c): what was damaged is gone */
+  /* A wipe also verifies the database (storage/sqlite/tables.c), so no corruption remains. */
+  if (replica->wiped) {
     replica->disk->wiped_incarnation = replica->disk->wipe_incarnation;
     replica->disk->rotten = replica->disk->given_up = FALSE;
   }
@@ -116,7 +121,7 @@ static gboolean commit_inner(FaultReplica *replica, gboolean durable, GError **e
   return TRUE;
 }
 
-/* The process ends at this commit, just before or just after it took effect. */
+/* Crashes the node just before or just after this commit takes effect. */
 static gboolean crash_here(FaultReplica *replica, gboolean durable, GError **error) {
   SimDisk *disk = replica->disk;
   SIM_TRACE(disk->sim, "disk %u crashes %s commit", disk->node,
@@ -134,7 +139,7 @@ static gboolean fault_commit(QfsReplica *self, gboolean durable, GError **error)
   g_assert(replica->in_transaction);
   gboolean failed_before = disk->failed;
   if (!step(self, "commit", error)) {
-    /* A commit that reports failure may have happened all the same. */
+    /* A commit that reports an error may nevertheless have taken effect. */
     if (!failed_before && !disk->crashed && sim_random_percent(&disk->sim->random, 50))
       commit_inner(replica, durable, NULL);
     return FALSE;
@@ -144,13 +149,14 @@ static gboolean fault_commit(QfsReplica *self, gboolean durable, GError **error)
   return commit_inner(replica, durable, error);
 }
 
-/* ---- what may lose something ---- */
+/* ---- Operations that can lose data ---- */
 
 static void watch(QfsReplica *self, const char *key) {
   g_ptr_array_add(fault(self)->watched, g_strdup(key));
 }
 
-/* The row before a step, for the checks. What is damaged may be overwritten all the same. */
+/* Reads a row before it is changed, for the checks. Failure to read a corrupt row is ignored,
+ * because the row may still be overwritten. */
 static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRecord **out_old,
                         GError **error) {
   g_autoptr(GError) local = NULL;
@@ -161,7 +167,8 @@ static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRec
   return FALSE;
 }
 
-/* What the row of `key` held before it rotted; NULL if it is not rotten. */
+/* Returns the record that the row of `key` had before it was corrupted, or NULL if the row is
+ * not corrupt. */
 static const QfsRecord *before_rot(SimDisk *disk, QfsReplica *real, const char *key) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsRecord) record = NULL;
@@ -181,7 +188,8 @@ static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gb
     return FALSE;
   if (*out_result == QFS_APPLY_APPLIED)
     sim_check_has_chunks(disk->sim, disk->node, record);
-  /* A row whose value has rotted still turns older versions away: its head has a sum of its own. */
+  /* A row with a corrupt value still rejects older versions, because its header has a separate
+   * checksum. */
   const QfsRecord *met = old == NULL && *out_result == QFS_APPLY_SUPERSEDED
                              ? before_rot(disk, real, record->key)
                              : old;
@@ -208,7 +216,8 @@ static gboolean fault_record_remove(QfsReplica *self, const char *key, GError **
   return real->ops->record_remove(real, key, error);
 }
 
-/* What the row held before it rotted; borrowed, NULL: not known. */
+/* Returns the record that the row had before any corruption, or NULL if it is unknown. The disk
+ * owns the record. */
 static const QfsRecord *truth_of(const SimDisk *disk, const char *key) {
   const MemRow *row = disk->mem != NULL ? mem_disk_row(disk->mem, key) : NULL;
   return row != NULL ? row->record : g_hash_table_lookup(disk->bad_rows, key);
@@ -224,7 +233,8 @@ static gboolean fault_record_mend(QfsReplica *self, const char *key, guint64 pri
       !real->ops->record_repair(real, key, print, record, out_done, error))
     return FALSE;
   if (*out_done && truth != NULL && sim_record_order(record, truth) < 0) {
-    /* Of a leftover it matters only that the holders have it. */
+    /* A stray row may be repaired to an older version, provided that the key's replicas have the
+     * acknowledged one. */
     if (qfs_set_has(qfs_coordinator_holders(disk->sim->coordinator, key), disk->node))
       sim_check_mended(disk->sim, disk->node, truth, record);
     watch(self, key);
@@ -252,7 +262,7 @@ static gboolean fault_meta_store(QfsReplica *self, const QfsNodeMeta *meta, GErr
   return real->ops->meta_store(real, meta, error);
 }
 
-/* ---- the rest passes through ---- */
+/* ---- Operations that are forwarded to the inner replica ---- */
 
 #define PASS(check, name, ...)                                                                     \
   return check(self, #name, error) && inner(self)->ops->name(inner(self), __VA_ARGS__, error)
@@ -277,7 +287,8 @@ static gboolean fault_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 
                                   GError **error) {
   PASS(step, chunk_print, id, out);
 }
-/* What a record has is never missing at a holder but by a fault. */
+/* Checks that the simulator removed the missing chunk row that a repair has just restored. A
+ * replica never lacks a needed row for any other reason. */
 static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
   for (guint i = 0; i < disk->lost_chunks->len; i++)
     if (qfs_chunk_order(disk->lost_chunks->pdata[i], id) == 0)
@@ -312,7 +323,7 @@ static gboolean fault_record_scan(QfsReplica *self, guint64 seq, const char *key
                                   GPtrArray *out, gboolean *more, GError **error) {
   PASS(step, record_scan, seq, key, limit, out, more);
 }
-/* For people only: no fault of its own. */
+/* This count only feeds progress reports, so no fault is injected. */
 static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *records, guint64 *chunks,
                                   GError **error) {
   return inner(self)->ops->count_after(inner(self), seq, records, chunks, error);

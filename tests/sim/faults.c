@@ -1,4 +1,4 @@
-/* faults.c - which fault comes when, and the course of faults in a run; see faults.h. */
+/* faults.c - chooses the kind and time of each fault, and starts and stops fault injection. */
 #include "faults_private.h"
 
 #include "moments.h"
@@ -112,7 +112,7 @@ gboolean sim_faults_holds(const Sim *sim, guint node) {
   return qfs_set_has(sim->faults->held, node);
 }
 
-/* ---- the course ---- */
+/* ---- Choosing and injecting faults ---- */
 
 static FaultKind pick_kind(Sim *sim) {
   const guint *weight = sim->faults->enabled;
@@ -129,7 +129,8 @@ static FaultKind pick_kind(Sim *sim) {
 
 static void happen_at(Sim *sim, FaultKind kind, guint number);
 
-/* The copy that is restored is this young: what it lacks need not be settled yet. */
+/* Restores a recently saved copy of a node's files. The writes that the copy lacks may not be
+ * durable yet. */
 static void on_restore(Sim *sim, gpointer data) {
   guint number = GPOINTER_TO_UINT(data);
   if (sim->faults->active && sim->coordinator != NULL && sim_faults_may_break(sim, number) &&
@@ -204,7 +205,8 @@ static void happen_at(Sim *sim, FaultKind kind, guint number) {
     break;
   case FAULT_LATE_COPY:
     sim_moments_set(sim, SIM_MOMENT_LATE_COPY);
-    /* what the copy brings may be forgotten before it comes */
+    /* Collect tombstones, so that the duplicate may arrive after its key has been deleted and
+     * forgotten. */
     if (collects(sim) && sim_random_percent(dice(sim), 40))
       sim_after(sim, sim_random_spread(dice(sim), 50 * SIM_MS, 2 * SIM_SECOND), on_collect, NULL);
     break;
@@ -228,7 +230,8 @@ static void on_fault(Sim *sim, gpointer unused) {
   if (!faults->active || faults->only_hangs)
     return;
   happen(sim, pick_kind(sim));
-  /* Kills that keep following each other sooner than a start takes let no client finish. */
+  /* Clients cannot finish if the daemon is always killed before its start completes, so faults
+   * become less frequent in a very long run. */
   const gint64 gap_us = sim->now_us < STARVED_US ? faults->gap_us : MAX(faults->gap_us, SIM_SECOND);
   sim_after(sim, sim_random_range(dice(sim), 1, 2 * gap_us), on_fault, NULL);
 }
@@ -257,7 +260,8 @@ void sim_faults_stop(Sim *sim) {
   }
   sim_faults_set_all_links(sim, 0, 0);
   for (guint i = 1; i <= sim->config.nodes; i++)
-    if (sim->disk[i].rotten) { /* damage that nobody has read yet: the disk is replaced */
+    /* Replace a disk that has corruption which the node has not detected yet. */
+    if (sim->disk[i].rotten) {
       sim_node_crash(sim, i, "injected: disk replaced");
       sim_disk_damage(&sim->disk[i], SIM_DAMAGE_DELETE);
     }

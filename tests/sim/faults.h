@@ -1,64 +1,75 @@
-/* faults.h - what goes wrong in a run, and when.
+/* faults.h - the choice and timing of the faults in a simulated run.
  *
- * Owns: the choice of faults and their ends. Each run uses a random part of the kinds of faults, so
- * that combinations of few are tried as well as all at once ("swarm testing", Groce et al., 2012).
+ * This module decides which faults occur and when they end. Each run enables a random subset of
+ * the fault kinds, so that small combinations are tested as well as all kinds together ("swarm
+ * testing", Groce et al., 2012).
  *
- * Budget. A node is *broken* from the beginning of a fault of its own until it is in sync again
- * after the fault ended. Unless the run is unlimited, at most min(K-1, (N-1)/2) nodes are broken at
- * a time.
+ * A node counts as broken from the start of one of its faults until it is in sync again after
+ * that fault has ended. Unless the run uses --unlimited, at most min(K-1, (N-1)/2) nodes are
+ * broken at a time. This limit is called the fault budget.
+ *
+ * All functions run on the simulator's only thread. A failed check ends the run through
+ * sim_fail.
  */
 #pragma once
 
 #include "sim.h"
 
+/* Chooses the fault kinds of this run. The caller frees the result with sim_faults_free. */
 SimFaults *sim_faults_new(Sim *sim);
 void sim_faults_free(SimFaults *faults);
 
-/* From now on something goes wrong about every `gap_us`. */
+/* Starts injecting random faults, on average one every `gap_us` microseconds. */
 void sim_faults_start(Sim *sim, gint64 gap_us);
-/* Nothing new; what is broken is mended: links, disks, and nodes that are down are asked to come up
- * until they are in sync. A daemon that is down will be started. */
+/* Stops injecting faults and ends the current link and disk faults. Nodes that are down are then
+ * brought up until they are in sync, and a stopped daemon is restarted. */
 void sim_faults_stop(Sim *sim);
 
-/* Some chunk rows of one node are silently gone. */
+/* Silently removes a few chunk rows from one random node. */
 void sim_faults_lose_chunks(Sim *sim);
-/* Rows of one node are lost, become older or come back, silently; while no client is at work. */
+/* Silently removes rows, reverts rows or resurrects deleted rows on one random node. No client
+ * may be running. */
 void sim_faults_plant(Sim *sim);
-/* Rows that rotted, or that were planted, which nobody has mended. */
+/* Returns TRUE if some node has a corrupted row that has not been repaired. */
 gboolean sim_faults_rows_are_bad(Sim *sim);
 
-/* How many nodes may be broken at once. */
+/* Returns the number of nodes that may be broken at the same time. */
 guint sim_faults_survivable(const Sim *sim);
-/* Breaks `n` random nodes at one moment, until sim_faults_stop. */
+/* Makes `n` random nodes unavailable at once, until sim_faults_stop is called. */
 void sim_faults_break(Sim *sim, guint n);
-/* One node more than that, if there is another. */
+/* Makes one more node unavailable, if any node is left without a fault. */
 void sim_faults_break_one_more(Sim *sim);
 
-/* Disks hang now and then, and nothing else goes wrong. */
+/* Returns TRUE if faults are being injected and hanging disks are the only kind in this run. */
 gboolean sim_faults_only_hangs(const Sim *sim);
 gboolean sim_faults_are_active(const Sim *sim);
-gboolean sim_faults_holds(const Sim *sim, guint node); /* a fault of this node is not over */
-/* A copy of the node's files as they are now takes their place some time later, if the node may be
- * broken then. */
+/* Returns TRUE if a fault of this node has not ended yet. */
+gboolean sim_faults_holds(const Sim *sim, guint node);
+/* Saves a copy of the node's files and schedules its restoration. The copy is restored only if
+ * the fault budget allows it at that time. */
 void sim_faults_keep_copy(Sim *sim, guint node);
-/* kill -9 or a loss of power, and a start soon after. `away`: a node that is not there then, if
- * that may be; 0: none. */
+/* Ends the daemon with kill -9 or a power failure, and restarts it soon afterwards. If `away` is
+ * not 0, that node is unavailable at the restart, provided that the fault budget allows it. */
 void sim_faults_end_daemon(Sim *sim, guint away);
 
-const char *sim_fault_name(guint kind); /* NULL: no such kind */
+/* Returns the name of a fault kind, or NULL if there is no such kind. */
+const char *sim_fault_name(guint kind);
 
-/* All nodes are in sync and nothing is owed. */
+/* Returns TRUE if all nodes are in sync and the coordinator has no pending work. */
 gboolean sim_all_is_well(Sim *sim);
-/* The same of those nodes that no fault holds. */
+/* Returns TRUE if all nodes without a current fault are in sync and the coordinator has no
+ * pending work. */
 gboolean sim_all_is_well_but_held(Sim *sim);
-gboolean sim_has_quorum(Sim *sim); /* as the status tells it; the daemon is up */
-/* By command: what only these nodes may have is given up. They return empty. */
+/* Returns TRUE if the coordinator's status reports a quorum. The daemon must be running. */
+gboolean sim_has_quorum(Sim *sim);
+/* Evicts the nodes as an operator would, accepting the loss of any data that only they have. The
+ * nodes return empty. */
 void sim_faults_evict(Sim *sim, QfsNodeSet nodes);
-/* One node is closed and given up, until sim_faults_stop. */
+/* Closes and evicts one random node. The node stays down until sim_faults_stop is called. */
 void sim_faults_evict_one(Sim *sim);
-/* Ends the daemon in good order or not, and starts it again a little later. */
+/* Ends the daemon by a clean shutdown or by kill -9, and restarts it soon afterwards. */
 void sim_faults_restart(Sim *sim, gboolean in_good_order);
-/* The same of a store at rest, by kill -9, by a loss of power or in good order; and before it
- * starts so many nodes are away, lost their disks, or have older copies of them, as may fail at
- * once. Until sim_faults_stop. */
+/* Waits until the store is idle, and then ends the daemon by kill -9, a power failure or a clean
+ * shutdown. Before the restart, as many nodes as the fault budget allows become unavailable,
+ * lose their disks or revert to older copies. These faults last until sim_faults_stop is called. */
 void sim_faults_restart_without(Sim *sim);

@@ -1,8 +1,8 @@
-/* faults_busy.c - a machine that is busy: for some seconds all nodes take long for whatever they
- * are asked.
+/* faults_busy.c - simulates an overloaded machine, on which all nodes are slow for some seconds.
  *
- * In some seeds only, and with dice of its own, so that the course of the others does not depend on
- * it. */
+ * The fault occurs only in some seeds. It has its own random generator, so that it does not
+ * alter the other seeds.
+ */
 #include "faults_private.h"
 
 #define SEEDS_PER_BUSY 20
@@ -18,7 +18,8 @@ static void on_idle(Sim *sim, gpointer unused) {
               NULL);
 }
 
-/* What takes long then: the others are to find out, and to go on without it. */
+/* Partitions one node from the coordinator. Detecting this and continuing without the node is
+ * especially slow on an overloaded machine. */
 static void cut_off_one(Sim *sim) {
   const guint number = sim->coordinator != NULL ? sim_faults_pick_node(sim) : 0;
   if (number == 0)

@@ -1,10 +1,10 @@
-/* faults_care.c - broken nodes are looked after: faults end, nodes are asked to come up, until all
- * is well. */
+/* faults_care.c - ends the faults of nodes and restarts broken nodes until the store is healthy
+ * again. */
 #include "faults_private.h"
 
 #include "check.h"
 
-/* How often broken nodes are looked after. */
+/* Interval at which broken nodes are checked and restarted. */
 #define CARE_US (200 * SIM_MS)
 
 static void request_over(QfsRequest *request, gpointer unused) {
@@ -36,7 +36,8 @@ static QfsNodeSet closed_nodes(const Sim *sim) {
   return closed;
 }
 
-/* A node on a bad link may be given what it lacks much later. */
+/* Checks that a node that has just become in sync has all of its data. A node with a faulty link
+ * is skipped, because writes may reach it much later. */
 static void look_whether_whole(Sim *sim, guint node, gboolean is_in_sync) {
   const SimLink *to = &sim->node[node].to;
   gboolean good = !to->cut && to->loss_percent == 0 && to->delay_us == 0;
@@ -72,7 +73,7 @@ void sim_faults_care(Sim *sim, gpointer unused) {
   sim_after(sim, CARE_US, sim_faults_care, NULL);
 }
 
-/* ---- the ends of faults ---- */
+/* ---- Ending faults ---- */
 
 void sim_faults_heal_node(Sim *sim, guint number) {
   SimNode *node = &sim->node[number];
@@ -89,7 +90,8 @@ typedef struct {
   guint64 id;
 } Heal;
 
-/* A start that meets a node again may miss one of those that went on without it; 0: none. */
+/* Randomly chooses another node to be unavailable at the restart at which `node` returns.
+ * Returns 0 for none. */
 static guint another_node(Sim *sim, guint node) {
   guint other = 1 + sim_random_below(dice(sim), sim->config.nodes);
   return other != node && sim_random_percent(dice(sim), 50) ? other : 0;
@@ -114,16 +116,16 @@ void sim_faults_heal_later(Sim *sim, guint node) {
   sim_after(sim, us, on_heal, heal);
 }
 
-/* ---- is all well? ---- */
+/* ---- Testing whether the store is healthy ---- */
 
-/* Perhaps the coordinator has yet to hear of it. */
+/* Returns TRUE if the node is closed or has failed, even if the coordinator does not know this
+ * yet. */
 static gboolean has_failed(const SimNode *node) {
   return node->node == NULL || qfs_node_meta(node->node) == NULL;
 }
 
 static gboolean are_well(Sim *sim, QfsNodeSet nodes) {
-  /* A life that was not yet told what N and K are to be may be quiet with those that were in force
-   * before. */
+  /* A daemon that has not yet been given the desired N and K may be idle at the previous size. */
   if (!sim_daemon_is_up(sim) || sim->asked_in != sim->run ||
       !qfs_coordinator_is_quiet(sim->coordinator))
     return FALSE;

@@ -1,16 +1,18 @@
-/* faults_hang.c - disks that hang: a node is there, and for some seconds does nothing that it is
- * asked; one, several or all.
+/* faults_hang.c - simulates hanging disks. One, several or all nodes stay alive but handle no
+ * requests for some seconds.
  *
- * In some seeds only, and with dice of its own, so that the course of the others does not depend on
- * it. In half of these nothing else goes wrong: then no request may fail, and no quorum may be
- * lost. */
+ * The fault occurs only in some seeds. It has its own random generator, so that it does not
+ * alter the other seeds. Half of the affected seeds have no other faults. In those, no request
+ * may fail and the quorum must never be lost.
+ */
 #include "faults_private.h"
 
 #include "check.h"
 
 #define SEEDS_PER_HANG 12
 
-/* A disk that hangs writes nothing; what is in memory can mostly be read. */
+/* Makes a node's disk hang until `until_us`. Writes always block, but reads usually still
+ * succeed, as if they were served from a cache. */
 static void hang(Sim *sim, guint number, gint64 until_us) {
   SimNode *node = &sim->node[number];
   node->hangs_until_us = MAX(node->hangs_until_us, until_us);
@@ -27,7 +29,7 @@ static void on_hang(Sim *sim, gpointer unused) {
   SIM_CHECK(sim, !sim_faults_only_hangs(sim) || sim_has_quorum(sim),
             "no quorum, for slowness alone");
   const gint64 until_us = sim->now_us + sim_random_spread(dice, 20 * SIM_MS, 12 * SIM_SECOND);
-  const guint share = 10 + sim_random_below(dice, 91); /* in percent */
+  const guint share = 10 + sim_random_below(dice, 91); /* Percentage of the disks that hang. */
   SIM_TRACE(sim, "fault: %s", sim_fault_name(FAULT_HANG));
   sim_faults_count(sim, FAULT_HANG);
   for (guint i = 1; i <= sim->nodes_all; i++)

@@ -1,4 +1,5 @@
-/* faults_node.c - faults of one node: its process, its links, its disk, and giving it up. */
+/* faults_node.c - injects the faults of one node: crashes, faulty links, disk faults and
+ * eviction. */
 #include "faults_private.h"
 
 #include "check.h"
@@ -16,9 +17,9 @@ static void cut_one_way(Sim *sim, SimNode *node) {
   node->from.cut = !to;
 }
 
-/* Promise 7: a version that is not settled survives W-1 losses, and as many nodes may fail at once
- * as the budget says; nodes that have not yet caught up again count, whatever made them fall
- * behind. */
+/* A version that is not yet durable is only guaranteed to survive the loss of W-1 replicas. In
+ * addition, every node that is not in sync counts against the fault budget, whatever made it
+ * fall behind. */
 gboolean sim_faults_may_lose(Sim *sim, guint number) {
   guint lost = 1, behind = 1;
   if (sim->coordinator == NULL)
@@ -49,16 +50,16 @@ static SimDamage damage_of(Sim *sim, FaultKind kind) {
 
 static void damage_disk(Sim *sim, FaultKind kind, guint number) {
   sim_node_crash(sim, number, "injected: damage");
-  /* Nobody can know what such a copy lost. One loss is survived as any other (promise 7); but where
-   * other nodes may be away beside that, a key whose newest version was there can't be told to be
-   * hidden. */
+  /* The store cannot detect that a very recent copy has lost writes. It survives that as a
+   * single loss. But with --unlimited other nodes may be down too, and the store could not know
+   * that a key's newest version is missing, so the fault is skipped. */
   if (kind == FAULT_OLD_COPY && sim->options.unlimited &&
       sim_disk_copy_is_recent(&sim->disk[number]))
     return;
   sim_disk_damage(&sim->disk[number], damage_of(sim, kind));
 }
 
-/* ---- giving up a node ---- */
+/* ---- Evicting a node ---- */
 
 typedef struct {
   Sim *sim;
@@ -74,8 +75,8 @@ static void on_evicted(QfsRequest *request, gpointer data) {
   qfs_request_free(request);
 }
 
-/* The node is closed. Its disk keeps what it has, unless it is broken too; it will be back with
- * that. */
+/* Evicts a closed node. Its disk usually keeps its data, with which the node later returns, but
+ * is sometimes erased or reverted. */
 static void on_evict(Sim *sim, gpointer data) {
   Evict *evict = data;
   guint number = evict->node;
@@ -109,9 +110,9 @@ static void evict_node(Sim *sim, guint number) {
                            on_closed_to_evict, evict);
 }
 
-/* ---- all kinds ---- */
+/* ---- Injecting a fault of any kind ---- */
 
-/* Steps of a SQLite replica fail where they happen: in its files. */
+/* Injects I/O errors into the files of a SQLite replica, where real errors would occur. */
 static void fail_files(Sim *sim, guint number) {
   SimVolume *volume = sim->disk[number].volume;
   volume->spare = !sim_faults_may_lose(sim, number);
@@ -205,7 +206,6 @@ void sim_faults_break_node(Sim *sim, FaultKind kind, guint number) {
   }
 }
 
-/* A node that may be broken now; 0: none. */
 guint sim_faults_pick_node(Sim *sim) {
   SimFaults *faults = sim->faults;
   faults->broken &= qfs_set_all(sim->config.nodes);

@@ -1,12 +1,15 @@
-/* faults_private.h - what the parts of faults.h share.
+/* faults_private.h - state and functions shared by the files that implement faults.h.
  *
- * faults.c        the kinds of faults, which comes when
- * faults_store.c   of the whole store
- * faults_node.c   of one node
- * faults_silent.c  changes that nothing tells of
- * faults_care.c   their ends, and looking after broken nodes
- * faults_rest.c   while the daemon of a store at rest is away
- * faults_busy.c   a machine that is slow              faults_hang.c    disks that hang
+ *   faults.c         chooses the kind and the time of each fault
+ *   faults_store.c   faults of the whole store
+ *   faults_node.c    faults of one node
+ *   faults_silent.c  changes of rows that cause no error
+ *   faults_care.c    ends faults and brings broken nodes back
+ *   faults_rest.c    loss of nodes while the daemon of an idle store is stopped
+ *   faults_busy.c    an overloaded machine
+ *   faults_hang.c    hanging disks
+ *
+ * The fault budget and the rules for threading and errors are those of faults.h.
  */
 #pragma once
 
@@ -14,7 +17,7 @@
 #include "faults.h"
 
 typedef enum {
-  /* of the whole store */
+  /* Faults of the whole store. */
   FAULT_KILL,
   FAULT_POWER,
   FAULT_SHUTDOWN,
@@ -29,7 +32,7 @@ typedef enum {
   FAULT_LATE_COPY,
   FAULT_COLLECT,
   FAULT_SCRUB,
-  /* of one node */
+  /* Faults of one node. */
   FAULT_CRASH_AT_MESSAGE,
   FAULT_CRASH,
   FAULT_CRASH_REQUEST,
@@ -42,17 +45,17 @@ typedef enum {
   FAULT_ONE_WAY,
   FAULT_SLOW,
   FAULT_LOSSY_NODE,
-  /* of one node's disk */
+  /* Faults of one node's disk. */
   FAULT_BAD_ROWS,
   FAULT_DISK_LOST,
   FAULT_OLD_COPY,
   FAULT_ROT,
   FAULT_DAMAGE,
   FAULT_EVICT,
-  FAULT_PLANTED, /* between the phases: sim_faults_plant */
-  FAULT_BUSY,    /* of all nodes: faults_busy.c */
-  FAULT_AT_REST, /* of nodes, while the daemon is not there: faults_rest.c */
-  FAULT_HANG,    /* of any: faults_hang.c */
+  FAULT_PLANTED, /* Rows change silently between test phases (faults_silent.c). */
+  FAULT_BUSY,    /* All nodes are slow (faults_busy.c). */
+  FAULT_AT_REST, /* Nodes are lost while the daemon is stopped (faults_rest.c). */
+  FAULT_HANG,    /* The disks of any number of nodes hang (faults_hang.c). */
   FAULT_KINDS,
 } FaultKind;
 G_STATIC_ASSERT(FAULT_KINDS <= SIM_FAULT_KINDS_MAX);
@@ -60,19 +63,24 @@ G_STATIC_ASSERT(FAULT_KINDS <= SIM_FAULT_KINDS_MAX);
 struct SimFaults {
   gboolean active;
   gint64 gap_us;
-  guint enabled[FAULT_KINDS]; /* weights */
+  guint enabled[FAULT_KINDS]; /* Relative frequency of each fault kind in this run. */
   QfsNodeSet broken;
-  QfsNodeSet held; /* of those: the fault itself is not over */
+  QfsNodeSet held; /* The broken nodes whose fault has not ended yet. */
   gboolean caring, starting;
-  guint64 heal_id[QFS_NODES_MAX + 1]; /* an older plan to heal is void */
-  /* A node that was away is first seen by the start of another life: with what nobody else has. */
+  /* Identifies the latest scheduled end of each node's fault. Earlier scheduled ends are
+   * ignored. */
+  guint64 heal_id[QFS_NODES_MAX + 1];
+  /* TRUE if the daemon is restarted when this node's fault ends. Recovery then meets the node
+   * first, possibly with data that no other node has. */
   gboolean back_at_a_start[QFS_NODES_MAX + 1];
-  gboolean was_in_sync[QFS_NODES_MAX + 1]; /* when it was looked at last */
-  SimRandom busy_dice;                     /* 0: nodes are never busy in this seed */
-  /* the daemon's life that ended at rest last; 0: none, or it was looked at what followed */
+  gboolean was_in_sync[QFS_NODES_MAX + 1]; /* Whether each node was in sync at the last check. */
+  /* Random generator for overload faults. Its state is 0 if this seed has none. */
+  SimRandom busy_dice;
+  /* The last daemon run that ended with an idle store. It is 0 if there is none, or if the
+   * following start has already been checked. */
   guint rested_run;
-  QfsNodeSet out_at_rest; /* who was not in sync then */
-  SimRandom hang_dice;    /* 0: disks never hang */
+  QfsNodeSet out_at_rest; /* Nodes that were not in sync when the idle daemon ended. */
+  SimRandom hang_dice; /* Random generator for disk hangs. Its state is 0 if this seed has none. */
   gboolean only_hangs;
 };
 
@@ -82,25 +90,32 @@ static inline SimRandom *dice(Sim *sim) {
 
 /* ---- faults.c ---- */
 
+/* Counts a fault in the statistics of the run. */
 void sim_faults_count(Sim *sim, FaultKind kind);
 
 /* ---- faults_store.c ---- */
 
+/* Moves the wall clock forwards or backwards by up to five hours. */
 void sim_faults_jump_clock(Sim *sim);
+/* Kills the daemon and schedules its restart. */
 void sim_faults_kill_daemon(Sim *sim);
+/* Simulates a power failure and schedules the daemon's restart. */
 void sim_faults_lose_power(Sim *sim);
+/* Starts a clean shutdown, which is followed by a restart. */
 void sim_faults_shut_down(Sim *sim);
 void sim_faults_resize(Sim *sim);
+/* Makes all links lose or duplicate messages for a random time. */
 void sim_faults_disturb_links(Sim *sim, FaultKind kind);
 void sim_faults_set_all_links(Sim *sim, guint loss_percent, guint duplicate_percent);
 
 /* ---- faults_rest.c ---- */
 
-/* The daemon is about to end. Is the store at rest? */
+/* Records whether the store is idle. Must be called just before the daemon ends. */
 void sim_faults_note_rest(Sim *sim);
-/* It has ended: perhaps nodes are lost now, as many as may be. */
+/* If the daemon ended with an idle store, randomly decides whether to lose as many nodes as the
+ * fault budget allows. */
 void sim_faults_lose_at_rest(Sim *sim);
-/* After that all keys are available. */
+/* Checks that all keys are available after an idle store has been restarted. */
 void sim_faults_check_rest(Sim *sim);
 
 /* ---- faults_busy.c ---- */
@@ -115,20 +130,27 @@ void sim_faults_hang_stop(Sim *sim);
 
 /* ---- faults_node.c ---- */
 
-/* Is there room for it in the budget? */
+/* Returns TRUE if the fault budget allows this node to be broken. */
 gboolean sim_faults_may_break(const Sim *sim, guint node);
-/* May what it holds be lost? */
+/* Returns TRUE if the store must survive the loss of this node's data now. */
 gboolean sim_faults_may_lose(Sim *sim, guint number);
-guint sim_faults_pick_node(Sim *sim); /* that may be broken now; 0: none */
+/* Returns a random node that the fault budget allows to be broken now, or 0 if there is none. */
+guint sim_faults_pick_node(Sim *sim);
+/* Starts a fault of the given kind on a node and marks the node as broken. */
 void sim_faults_break_node(Sim *sim, FaultKind kind, guint number);
 
 /* ---- faults_care.c ---- */
 
-/* Looks after broken nodes, again and again. */
+/* Restarts closed nodes whose fault has ended and notes which nodes have recovered. This event
+ * reschedules itself periodically. */
 void sim_faults_care(Sim *sim, gpointer unused);
+/* Submits an operator command for a node and ignores the answer. */
 void sim_faults_ask_node(Sim *sim, guint node, QfsNodeAction action);
+/* Submits an operator command for a node. `done` receives the request and must free it. Does
+ * nothing if the daemon is down. */
 void sim_faults_ask_node_then(Sim *sim, guint node, QfsNodeAction action, QfsRequestDone done,
                               gpointer data);
+/* Ends the node's link and disk faults now. */
 void sim_faults_heal_node(Sim *sim, guint number);
-/* The fault of the node is over some time later. */
+/* Schedules the end of the node's fault after a random delay. */
 void sim_faults_heal_later(Sim *sim, guint node);

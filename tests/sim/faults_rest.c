@@ -1,11 +1,11 @@
-/* faults_rest.c - nodes are lost while the daemon is not there, whose store was at rest. Promise 7:
- * all was settled, so as many nodes may be lost at once as the budget says, and every key is
- * there. */
+/* faults_rest.c - loses nodes while the daemon of an idle store is stopped. All writes were
+ * durable when the daemon ended, so every key must stay available as long as the losses are
+ * within the fault budget. */
 #include "faults_private.h"
 
 #include "history.h"
 
-/* The first key that waits for a node; NULL: none does. */
+/* Returns the first key that is blocked by a missing node, or NULL if there is none. */
 static const char *blocked_key(const Sim *sim) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
@@ -15,7 +15,8 @@ static const char *blocked_key(const Sim *sim) {
   return NULL;
 }
 
-/* A store that closes waits for no node, also if keys do. */
+/* Blocked keys are tested separately, because a store that is shutting down reports that it
+ * waits for no node even if some keys are blocked. */
 void sim_faults_note_rest(Sim *sim) {
   const gboolean is_quiet = sim->coordinator != NULL &&
                             qfs_coordinator_is_serving(sim->coordinator) &&
@@ -41,7 +42,8 @@ static void lose_one(Sim *sim, guint number) {
     sim_disk_damage(disk, how == 1 ? SIM_DAMAGE_DELETE : SIM_DAMAGE_OLD_COPY);
 }
 
-/* As many as may fail beside those that are broken already, or were left out for being slow. */
+/* Loses nodes until the fault budget is used up. Nodes that are already broken, or were removed
+ * from the in-sync set for being slow, count against the budget. */
 static void lose_some(Sim *sim) {
   const QfsNodeSet out = sim->faults->out_at_rest & qfs_set_all(sim->config.nodes);
   guint number;
@@ -74,7 +76,7 @@ void sim_faults_check_rest(Sim *sim) {
 }
 
 void sim_faults_restart_without(Sim *sim) {
-  while (!sim_all_is_well(sim)) /* a scrub may have begun */
+  while (!sim_all_is_well(sim)) /* A scrub may have started in the meantime. */
     sim_run_for(sim, SIM_MS);
   const guint how = sim_random_below(dice(sim), 3);
   if (how == 0)

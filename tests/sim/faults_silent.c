@@ -1,4 +1,4 @@
-/* faults_silent.c - rows that are lost, older or back, and nothing tells of it; between the phases
+/* faults_silent.c - silently removes, reverts or resurrects rows on one node between the phases
  * of a run. */
 #include "faults_private.h"
 
@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-/* An older version of the key, whole in its record; NULL: none is known. */
+/* Returns a version of the key that is older than `now` and has no chunks, or NULL if none is
+ * known. */
 static const QfsRecord *older_version(Sim *sim, const SimKey *key, const QfsRecord *now) {
   guint n = key->ops->len, start = n > 0 ? sim_random_below(dice(sim), n) : 0;
   for (guint i = 0; i < n; i++) {
@@ -42,7 +43,8 @@ void sim_faults_plant(Sim *sim) {
       continue;
     g_autoptr(QfsRecord) now = sim_disk_record(&sim->disk[number], key->name);
     const QfsRecord *older = NULL;
-    /* of two copies nobody knows which is right */
+    /* Resurrecting a row needs at least three replicas, because two could not decide which one
+     * is right. */
     gboolean gone = now == NULL && sim->replicas_k >= 3;
     if (gone || (now != NULL && sim_random_percent(dice(sim), 50))) {
       g_autoptr(QfsRecord) top = qfs_record_new_tombstone(key->name, G_MAXUINT64);

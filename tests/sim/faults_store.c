@@ -1,4 +1,5 @@
-/* faults_store.c - faults of the whole store: its daemon, its clock, its size, all links. */
+/* faults_store.c - injects faults of the whole store: daemon restarts, clock jumps, resizing and
+ * faults of all links. */
 #include "faults_private.h"
 
 #include "check.h"
@@ -15,7 +16,7 @@ static void on_restart(Sim *sim, gpointer unused) {
     sim_daemon_start(sim, FALSE);
 }
 
-/* Some disks are not there when the daemon comes back. */
+/* Makes random disks unavailable for the daemon's next start. */
 static void take_away(Sim *sim) {
   for (guint i = 1; i <= sim->config.nodes; i++) {
     if (!sim_random_percent(dice(sim), 40))
@@ -116,10 +117,10 @@ void sim_faults_shut_down(Sim *sim) {
   sim_after(sim, 0, on_closing, closing);
 }
 
-/* ---- other N and K ---- */
+/* ---- Changing the number of nodes and replicas ---- */
 
-/* Damage that nobody has found yet survives a move. With too few copies left afterwards it may be
- * in the last one. */
+/* Returns TRUE if the new size tolerates the corruption that has not been repaired yet. Such
+ * corruption survives a rebalance, and with too few replicas it could affect the last copy. */
 static gboolean may_resize(Sim *sim, guint nodes, guint replicas) {
   guint damaged = 0;
   for (guint i = 1; i <= sim->nodes_all; i++)
@@ -127,8 +128,8 @@ static gboolean may_resize(Sim *sim, guint nodes, guint replicas) {
   return sim->options.unlimited || damaged <= MIN(replicas - 1, (nodes - 1) / 2);
 }
 
-/* The daemon ends, in one way or another, and the next one is started with other N and K; perhaps
- * while the data still moves for the ones before. */
+/* Kills or shuts down the daemon and restarts it with a different N or K, possibly while the
+ * rebalance for an earlier change is still running. */
 void sim_faults_resize(Sim *sim) {
   guint nodes = sim->nodes_n, replicas = sim->replicas_k;
   gboolean both = sim_random_percent(dice(sim), 40), more_nodes = sim_random_percent(dice(sim), 50);
@@ -136,7 +137,7 @@ void sim_faults_resize(Sim *sim) {
     nodes = 1 + sim_random_below(dice(sim), sim->nodes_all);
   if (!more_nodes || both || replicas > nodes)
     replicas = 1 + sim_random_below(dice(sim), nodes);
-  /* else hardly anything may fail */
+  /* Prefer more than one replica, because with K = 1 the fault budget allows no node faults. */
   if (nodes >= 3 && replicas == 1 && sim_random_percent(dice(sim), 70))
     replicas = 2 + sim_random_below(dice(sim), nodes - 1);
   if (!may_resize(sim, nodes, replicas))

@@ -1,4 +1,4 @@
-/* hand.c - see hand.h. */
+/* hand.c - implements the test harness for scripted scenarios. */
 #include "hand.h"
 
 #include <string.h>
@@ -25,7 +25,7 @@ typedef struct {
   gint64 at_us;
   guint64 id;
   EventKind kind;
-  gpointer object; /* message, read or request */
+  gpointer object; /* The message, read or request, depending on `kind`. */
   guint node;
   guint64 process;
 } Event;
@@ -246,7 +246,7 @@ static void handle(Hand *hand, Event *event) {
   }
 }
 
-/* The next event or tick; nothing until then: the time becomes `until_us`. */
+/* Runs the next event or tick. If none is due by `until_us`, advances the clock to that time. */
 static void step(Hand *hand, gint64 until_us) {
   Event *event = g_queue_peek_head(&hand->events);
   const gint64 event_us = event != NULL ? event->at_us : G_MAXINT64;
@@ -337,7 +337,7 @@ void hand_deliver_kept(Hand *hand) {
   g_ptr_array_set_size(hand->kept, 0);
 }
 
-/* ---- lives ---- */
+/* ---- Starting and stopping the daemon ---- */
 
 static gboolean has_started(Hand *hand, gconstpointer unused) {
   return qfs_coordinator_is_serving(hand->coordinator) ||
@@ -358,7 +358,8 @@ gboolean hand_start(Hand *hand) {
   return qfs_coordinator_is_serving(hand->coordinator);
 }
 
-/* Answers of requests are kept: whoever asked is alive. */
+/* Discards all pending events except the answers to requests, which are delivered because the
+ * test outlives the daemon. */
 static void drop_events(Hand *hand) {
   GQueue events = hand->events;
   g_queue_init(&hand->events);
@@ -600,7 +601,7 @@ guint hand_links(Hand *hand, const char *key) {
   return record != NULL ? MAX(record->attr.nlink, 1) : 0;
 }
 
-/* ---- looking ---- */
+/* ---- Inspecting the store ---- */
 
 char *hand_key_with_next(Hand *hand, const char *prefix, QfsNodeSet owners, guint gone,
                          guint next) {

@@ -1,11 +1,13 @@
-/* hand.h - a small world in which a test decides what arrives, who is there and what a loss of
- * power takes.
+/* hand.h - a test harness in which each scenario scripts its own faults.
  *
- * The real coordinator and nodes over the storage model (mem_disk.h), in virtual time and without
- * chance: messages arrive in the order in which they were sent, but for those that the test loses
- * or keeps back. For what random faults meet too rarely; directed_*.c.
+ * The harness runs the real coordinator and nodes on in-memory storage (mem_disk.h), in virtual
+ * time and without random faults. Messages arrive in the order in which they were sent, unless
+ * the test drops or delays them. The test also decides which nodes are available and which nodes
+ * lose data in a power failure. The scenarios in the directed_*.c files use the harness for
+ * situations that random faults produce too rarely.
  *
- * Threading: one thread. Errors: what does not come within its time ends the process (g_assert).
+ * The harness has one thread. If an awaited condition does not hold within 60 simulated seconds,
+ * an assertion aborts the process.
  */
 #pragma once
 
@@ -18,86 +20,116 @@
 
 typedef struct {
   MemDisk *disk;
-  QfsNode *node; /* NULL: not open */
+  QfsNode *node; /* The node, or NULL if it is not open. */
   QfsReplica *reader;
-  guint64 process;          /* incarnation of the running process; 0: none */
-  guint to_lost, from_lost; /* requests and replies of these types (as bits) are lost */
-  guint late;               /* requests of these types take so much longer; never heartbeats: */
+  guint64 process;          /* Incarnation of the running node process, or 0 if there is none. */
+  guint to_lost, from_lost; /* Bit masks of the request types and reply types that are dropped. */
+  /* Bit mask of the request types that are delayed by `late_us`. Heartbeats are never delayed. */
+  guint late;
   gint64 late_us;
-  gint64 still_us; /* none arrives before */
+  gint64 still_us; /* Requests other than heartbeats do not arrive before this time. */
 } HandNode;
 
 typedef struct {
-  QfsEnv env; /* first */
+  QfsEnv env; /* Must be first, because callbacks cast the environment to a Hand. */
   guint nodes, replicas;
   gint64 now_us, wake_us;
-  guint ticks_now; /* consecutive ticks that were due immediately */
+  guint ticks_now; /* Number of consecutive ticks that were due immediately. */
   gint64 wall_offset_ms;
   guint64 random, next_id;
-  GQueue events; /* by time */
+  GQueue events; /* Pending events, sorted by time. */
   QfsCoordinatorConfig config;
-  QfsCoordinator *coordinator;      /* NULL: not running */
-  HandNode node[QFS_NODES_MAX + 1]; /* from 1 */
-  QfsNodeSet away;                  /* can't be opened */
-  QfsNodeSet full;                  /* refuse whatever takes space, or: */
-  guint full_types;                 /* these types alone; 0: all that do */
-  QfsStatus refusal;                /* by this; QFS_OK: for want of space */
-  gint64 read_us;                   /* a read takes so much longer */
-  gint64 remove_us;                 /* so does removing a node's replica */
-  guint kept_type, kept_node;       /* of such requests a copy is kept, to arrive again later */
+  QfsCoordinator *coordinator;      /* The coordinator, or NULL if the daemon is not running. */
+  HandNode node[QFS_NODES_MAX + 1]; /* Indexed by node number, starting at 1. */
+  QfsNodeSet away;                  /* Nodes that fail to open. */
+  QfsNodeSet full;                  /* Nodes that refuse requests as if their disks were full. */
+  /* Bit mask of the request types that the `full` nodes refuse. If it is 0, they refuse all
+   * requests that need disk space. */
+  guint full_types;
+  /* Status with which the `full` nodes refuse requests. QFS_OK selects QFS_NO_SPACE. */
+  QfsStatus refusal;
+  gint64 read_us;   /* Additional delay of each direct read. */
+  gint64 remove_us; /* Additional delay of the removal of a node's replica. */
+  /* Requests of this type to this node are copied for later redelivery. */
+  guint kept_type, kept_node;
   GPtrArray *kept;
-  guint sent[QFS_NODES_MAX + 1][QFS_MESSAGE_TYPES]; /* requests that left, lost ones too */
-  guint longest_intent;                             /* records in one */
+  /* Number of requests sent to each node by type, including dropped requests. */
+  guint sent[QFS_NODES_MAX + 1][QFS_MESSAGE_TYPES];
+  guint longest_intent; /* Largest number of records that one intent has contained. */
 } Hand;
 
 #define HAND_TYPE(NAME) (1u << QFS_MESSAGE_##NAME)
 #define HAND_ALL (~0u)
 
 #define NODES(...) hand_nodes((const guint[]){__VA_ARGS__, 0})
-QfsNodeSet hand_nodes(const guint *numbers); /* up to a 0 */
+/* Returns the set of the node numbers in a zero-terminated array. */
+QfsNodeSet hand_nodes(const guint *numbers);
 
-Hand *hand_new(guint nodes, guint replicas); /* a new store, all is settled */
+/* Creates and starts a store, and waits until all nodes are in sync and the store is idle. The
+ * caller frees the result with hand_free. */
+Hand *hand_new(guint nodes, guint replicas);
 void hand_free(Hand *hand);
 
-/* ---- its course ---- */
+/* ---- Running the store and injecting faults ---- */
 
-/* Starts the daemon; TRUE: it serves, else it is stuck. */
+/* Starts the daemon and waits for recovery. Returns TRUE if the store serves requests, and FALSE
+ * if recovery cannot finish. */
 gboolean hand_start(Hand *hand);
-void hand_begin(Hand *hand); /* the same, and does not wait */
+void hand_begin(Hand *hand); /* Starts the daemon without waiting for recovery. */
+/* Kills the daemon and all node processes. */
 void hand_kill(Hand *hand);
-/* Kills it, and all nodes but these lose what is not on stable storage. */
+/* Kills the daemon. All nodes outside `keep` lose the data that is not on stable storage. */
 void hand_lose_power(Hand *hand, QfsNodeSet keep);
-/* its process ends; it is opened again unless it is away */
+/* Crashes the node's process. The node is reopened later unless it is in the set of unavailable
+ * nodes. */
 void hand_crash(Hand *hand, guint node);
+/* Runs the simulation for `time_us` microseconds of virtual time. */
 void hand_run(Hand *hand, gint64 time_us);
 typedef gboolean (*HandCondition)(Hand *hand, gconstpointer data);
+/* Runs the simulation until `condition` returns TRUE. */
 void hand_run_until(Hand *hand, HandCondition condition, gconstpointer data);
-/* it can't be opened any more, its process ends, and it is not in sync */
+/* Crashes the node, prevents it from reopening, and waits until it has left the in-sync set. */
 void hand_take_away(Hand *hand, guint node);
-/* a condition: the node, by GUINT_TO_POINTER, is not in sync */
+/* A HandCondition that holds when the node is not in sync. The node number is passed with
+ * GUINT_TO_POINTER. */
 gboolean hand_is_without(Hand *hand, gconstpointer node);
-gboolean hand_has_no_chunks(Hand *hand, gconstpointer node); /* likewise: its disk has none */
-/* until these and no others are in sync, and all is quiet */
+/* A HandCondition that holds when the node has no chunk rows. The node number is passed with
+ * GUINT_TO_POINTER. */
+gboolean hand_has_no_chunks(Hand *hand, gconstpointer node);
+/* Runs the simulation until exactly the nodes `in_sync` are in sync and the store is idle. */
 void hand_settle(Hand *hand, QfsNodeSet in_sync);
-void hand_lose(Hand *hand, guint node, guint types); /* requests to the node from now on; 0: none */
+/* From now on, drops requests to the node whose type is in the bit mask `types`. A mask of 0
+ * drops nothing. */
+void hand_lose(Hand *hand, guint node, guint types);
+/* From now on, drops replies from the node whose type is in the bit mask `types`. */
 void hand_lose_replies(Hand *hand, guint node, guint types);
-void hand_slow_down(Hand *hand, guint node, guint types, gint64 late_us); /* requests from now on */
-void hand_stall(Hand *hand, guint node, gint64 time_us); /* its disk hangs for so long */
+/* From now on, delays requests to the node by `late_us` if their type is in the bit mask
+ * `types`. */
+void hand_slow_down(Hand *hand, guint node, guint types, gint64 late_us);
+/* Makes the node's disk hang for `time_us` microseconds. The node still answers heartbeats. */
+void hand_stall(Hand *hand, guint node, gint64 time_us);
+/* From now on, saves a copy of each request of this type to the node. */
 void hand_keep(Hand *hand, guint node, QfsMessageType type);
-void hand_deliver_kept(Hand *hand); /* and keeps no more */
+/* Delivers the saved copies of requests, and stops saving copies. */
+void hand_deliver_kept(Hand *hand);
 
 /* ---- requests ---- */
 
+/* Submits a request without waiting for the answer. The caller still owns the request. */
 void hand_submit(Hand *hand, QfsRequest *request);
 gboolean hand_is_answered(const QfsRequest *request);
-QfsStatus hand_wait(Hand *hand, QfsRequest *request); /* frees it */
-/* Submits the request so that only these nodes receive its writes, kills the daemon before the
- * answer, and frees the request. */
+/* Submits the request if necessary, waits for the answer, frees the request and returns its
+ * status. */
+QfsStatus hand_wait(Hand *hand, QfsRequest *request);
+/* Submits the request so that only `nodes` receive its writes, kills the daemon before the
+ * request is answered, and frees the request. */
 void hand_leave_at(Hand *hand, QfsNodeSet nodes, QfsRequest *request);
+/* The functions whose names end in "request" return a new request that has not been submitted. */
 QfsRequest *hand_put_request(const char *key, const char *value);
 QfsRequest *hand_append_request(const char *key, const char *value);
-/* RENAME, LINK */
+/* Returns a new request with two keys, such as a RENAME or a LINK. */
 QfsRequest *hand_two_keys(QfsRequestType type, const char *key, const char *key2);
+/* The following functions each run one request, wait for the answer and return its status. */
 QfsStatus hand_put(Hand *hand, const char *key, const char *value);
 QfsStatus hand_rename(Hand *hand, const char *key, const char *key2);
 QfsStatus hand_link(Hand *hand, const char *key, const char *key2);
@@ -105,27 +137,34 @@ QfsStatus hand_remove(Hand *hand, const char *key);
 QfsRequest *hand_mkdir_request(const char *key);
 QfsRequest *hand_rmdir_request(const char *key);
 QfsStatus hand_mkdir(Hand *hand, const char *key);
-/* The number that hand_mkdir_request gives a directory that it makes at `key`, and the key of a
- * name in it, newly allocated. */
+/* Returns the inode number that hand_mkdir_request assigns to a directory created at `key`. */
 guint64 hand_number(const char *key);
+/* Returns the newly allocated key of `name` in the directory that hand_mkdir_request creates at
+ * `dir`. */
 char *hand_in(const char *dir, const char *name);
-guint64 hand_number_at(Hand *hand, const char *key); /* of what is there; 0: nothing */
+/* Returns the inode number of the file at `key`, or 0 if there is no such file. */
+guint64 hand_number_at(Hand *hand, const char *key);
 QfsStatus hand_rmdir(Hand *hand, const char *key);
-QfsStatus hand_act(Hand *hand, guint node, QfsNodeAction action); /* as the operator */
-/* what they have is given up; then they are there again, with nothing */
+/* Runs an operator command on a node and returns its status. */
+QfsStatus hand_act(Hand *hand, guint node, QfsNodeAction action);
+/* Evicts the nodes and brings them up again empty. Afterwards all nodes can be opened. */
 void hand_replace(Hand *hand, QfsNodeSet nodes);
-/* The value; NULL: there is none. Newly allocated. Chunks are read, too. */
+/* Reads the complete value of `key` into a newly allocated string. Returns NULL if the key does
+ * not exist. */
 char *hand_get(Hand *hand, const char *key);
-/* how many names the file counts; 0: it is not there */
+/* Returns the link count of the file at `key`, or 0 if there is no such file. */
 guint hand_links(Hand *hand, const char *key);
 
-/* ---- looking ---- */
+/* ---- Inspecting the store ---- */
 
-/* A name with this prefix whose owners are exactly these; newly allocated. */
+/* Returns a newly allocated key with this prefix whose replicas are exactly `owners`. */
 char *hand_key(Hand *hand, const char *prefix, QfsNodeSet owners);
-/* The same, and `next` is to hold it when `gone` is away. */
+/* Returns a newly allocated key whose replicas are exactly `owners`, and for which node `next`
+ * becomes a replica when node `gone` is unavailable. */
 char *hand_key_with_next(Hand *hand, const char *prefix, QfsNodeSet owners, guint gone, guint next);
-const QfsRecord *hand_row(Hand *hand, guint node, const char *key); /* as committed; or NULL */
+/* Returns the node's committed record of `key`, or NULL. The node's disk owns the record. */
+const QfsRecord *hand_row(Hand *hand, guint node, const char *key);
+/* Returns the number of intents that the node has stored. */
 guint hand_intents(Hand *hand, guint node);
 QfsNodeMeta hand_meta(Hand *hand, guint node);
 
@@ -138,10 +177,13 @@ QfsNodeMeta hand_meta(Hand *hand, guint node);
 
 /* ---- directed.c ---- */
 
-/* `path` NULL: all of them. `list`: prints their names instead, in the order in which they run. */
+/* Runs the scenarios under `path` and returns the exit status. If `path` is NULL, runs all
+ * scenarios except those of the etcd engine. If `list` is TRUE, only prints the names of the
+ * scenarios in running order. */
 int hand_run_directed(char *program, char *path, gboolean tap, gboolean list);
 /* Registers a scenario of known_failures.txt. It runs only if --scenario names it exactly. */
 void hand_add_known_failure(const char *path, GTestFunc scenario);
+/* Each of the following functions registers one file's scenarios with GLib's test framework. */
 void directed_batches_add(void);
 void directed_starts_add(void);
 void directed_sizes_add(void);

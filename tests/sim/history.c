@@ -1,4 +1,5 @@
-/* history.c - see history.h. */
+/* history.c - records the operations of the clients and tracks the newest known, acknowledged
+ * and durable version of each key. */
 #include "history.h"
 
 #include "check.h"
@@ -31,7 +32,7 @@ const char *sim_op_text(const SimOp *op) {
   return text;
 }
 
-/* ---- life ---- */
+/* ---- Creating and freeing ---- */
 
 static void floor_clear(SimFloor *floor) {
   g_clear_pointer(&floor->record, qfs_record_unref);
@@ -72,7 +73,8 @@ static void op_forget_floors(SimOp *op, guint n_keys) {
 
 static void op_free(gpointer data) {
   SimOp *op = data;
-  op_forget_floors(op, 0); /* the keys' floors go with history_end, or below */
+  /* sim_history_end or sim_history_free has already released the per-key entries. */
+  op_forget_floors(op, 0);
   g_free(op->dir);
   g_free(op->after);
   qfs_record_unref(op->record);
@@ -155,7 +157,7 @@ gboolean sim_op_creates(const SimOp *op, const SimKey *key) {
   return FALSE;
 }
 
-/* ---- beginning ---- */
+/* ---- Beginning an operation ---- */
 
 static SimOp *begin(Sim *sim, guint client, SimOpKind kind) {
   SimHistory *history = sim->history;
@@ -209,9 +211,9 @@ SimOp *sim_history_begin_list(Sim *sim, guint client, const char *dir, const cha
   return op;
 }
 
-/* ---- ending ---- */
+/* ---- Ending an operation ---- */
 
-/* What a status says of a change. */
+/* Returns the outcome of a change that the request's status implies. */
 static SimOutcome outcome_of(const QfsRequest *request) {
   switch (request->status) {
   case QFS_OK:
@@ -242,7 +244,8 @@ static SimOutcome outcome_of(const QfsRequest *request) {
 }
 
 void sim_history_acked(SimKey *key, const SimOp *op, const QfsRecord *record) {
-  /* A delete that is repeated may meet its tombstone half collected. That is no new version. */
+  /* A repeated delete may find its tombstone collected on some nodes only. Acknowledging that
+   * tombstone creates no new version. */
   if (sim_record_order(record, key->acked) <= 0 || sim_is_leftover(key, record))
     return;
   qfs_record_unref(key->acked);
@@ -257,7 +260,7 @@ static void forget_up_to(QfsRecord **record, const QfsRecord *tombstone) {
 }
 
 void sim_history_purged(Sim *sim, SimKey *key, const QfsRecord *tombstone) {
-  /* The key may be written again as soon as one node has let go of the tombstone. */
+  /* The key may be written again as soon as one node has collected the tombstone. */
   if (tombstone->seq > key->purged_seq)
     key->purged_us = sim->now_us;
   key->purged_seq = MAX(key->purged_seq, tombstone->seq);
@@ -340,7 +343,7 @@ void sim_history_end(Sim *sim, SimOp *op, const QfsRequest *request, GBytes *dat
             op->record != NULL ? op->record->timestamp : 0);
 }
 
-/* ---- what is certain to survive ---- */
+/* ---- Tracking which versions must survive ---- */
 
 void sim_history_settled(Sim *sim) {
   for (guint i = 0; i < sim->history->keys->len; i++) {
@@ -350,7 +353,8 @@ void sim_history_settled(Sim *sim) {
   }
 }
 
-/* Was what the operation made promised to outlive a loss of power? */
+/* Returns TRUE if the version that the operation wrote was guaranteed to survive a power
+ * failure. */
 static gboolean is_durable(const SimOp *op) {
   const SimKey *key = op->kind == SIM_OP_RENAME ? op->key2 : op->key;
   return op->record != NULL && sim_record_order(op->record, key->durable) <= 0;

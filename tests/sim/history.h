@@ -1,31 +1,36 @@
-/* history.h - what clients asked, when, and what they were told: the material of every check.
+/* history.h - the record of all client operations and their results, on which the checks rely.
  *
- * Owns: the keys, the operations, and per key the *floor*: the newest version that some client
- * knows to be there, because its write was acknowledged or because a read returned it. A later read
- * must not return anything older.
+ * The history owns the keys and the operations. For each key it tracks the floor, which is the
+ * newest version that some client knows to exist because a write was acknowledged or a read
+ * returned it. A later read must not return an older version.
  *
- * Every operation leaves its number in the record that it makes: as ctime (and as mtime when it
- * wrote bytes), so that a version says who made it.
+ * Every operation stores its number in the ctime of the record that it writes, and also in the
+ * mtime if it writes bytes. A version therefore identifies the operation that wrote it.
  *
- * Outcomes. A change was APPLIED (acknowledged, is a version of its key), SUPERSEDED (acknowledged,
- * an explicit timestamp lost), REFUSED (certainly without effect) or UNKNOWN. A loss of power turns
- * those APPLIED changes that nobody had been promised to be on stable storage into UNKNOWN ones.
+ * A change has one of four outcomes. It is APPLIED if it was acknowledged and became a version
+ * of its key. It is SUPERSEDED if it was acknowledged but its explicit timestamp lost against a
+ * newer version. It is REFUSED if it certainly had no effect, and otherwise it is UNKNOWN. A
+ * power failure turns each APPLIED change that was not guaranteed to be on stable storage into
+ * an UNKNOWN one.
+ *
+ * The history is used on one thread. A failed check ends the run through sim_fail.
  */
 #pragma once
 
 #include "sim.h"
 
 typedef enum {
-  SIM_KEY_VALUE,     /* whole values, exclusive creation, compare-and-swap, attributes */
-  SIM_KEY_STAMPED,   /* whole values, with explicit timestamps among them */
-  SIM_KEY_LOG,       /* lines that are appended */
-  SIM_KEY_PATCHED,   /* cells that are overwritten in place */
-  SIM_KEY_TOKEN,     /* values that move from name to name */
-  SIM_KEY_DIRECTORY, /* a directory that comes and goes */
-  SIM_KEY_CHILD,     /* values in it */
+  /* Gets complete writes, exclusive creation, compare-and-swap and attribute changes. */
+  SIM_KEY_VALUE,
+  SIM_KEY_STAMPED,   /* Gets complete writes, some with explicit timestamps. */
+  SIM_KEY_LOG,       /* A file to which lines are appended. */
+  SIM_KEY_PATCHED,   /* A file of fixed-size cells that are overwritten in place. */
+  SIM_KEY_TOKEN,     /* One of several keys between which values are renamed. */
+  SIM_KEY_DIRECTORY, /* A directory, which may be created and removed repeatedly. */
+  SIM_KEY_CHILD,     /* A file in the directory that is created and removed repeatedly. */
 } SimKeyClass;
 
-/* An answer of a GET, and under what it was asked for (check_trust.c). */
+/* A cached answer of a GET, with the conditions under which it stays valid (check_trust.c). */
 typedef struct {
   QfsRecord *record;
   guint64 validity;
@@ -35,23 +40,26 @@ typedef struct {
 typedef struct {
   guint index;
   char *name;
-  guint64 number; /* of a directory */
+  guint64 number; /* Inode number, if the key is a directory. */
   SimKeyClass class;
-  guint group;            /* keys of one group are checked for linearizability together */
-  QfsRecord *floor;       /* NULL: nothing known, absent is right */
-  gint64 floor_invoke_us; /* when the operation that made the floor began; -1: none did */
-  QfsRecord
-      *acked; /* newest version of which the write was acknowledged, or a loss of power left */
+  guint group;      /* Keys of the same group are checked for linearizability together. */
+  QfsRecord *floor; /* Newest version that a client knows, or NULL if no version is known. */
+  /* Start time of the operation that wrote `floor`, or -1 if there is none. */
+  gint64 floor_invoke_us;
+  QfsRecord *acked; /* Newest acknowledged version that no power failure may have undone. */
   gint64 acked_invoke_us, acked_us;
-  QfsRecord *purged; /* newest tombstone that some node collected: up to it nothing need be known */
-  guint64 purged_seq; /* greatest operation of a collected tombstone */
+  /* Newest tombstone that some node has collected. The store need not remember any version up to
+   * this one. */
+  QfsRecord *purged;
+  guint64 purged_seq; /* Highest sequence number of any collected tombstone of this key. */
   gint64 purged_us;
-  QfsRecord *durable; /* the same for what a loss of power must leave */
+  QfsRecord *durable; /* Newest version that must survive a power failure. */
   gint64 durable_invoke_us;
-  GPtrArray *ops; /* SimOp that may change it, in order of invocation */
-  guint tellings; /* how often anybody was told that it changed */
-  SimTrust trust; /* the last answer; NULL: none yet */
-  /* timestamps that watchers were told of in this life; looked up, never walked */
+  GPtrArray *ops; /* The operations (SimOp) that may change the key, in order of their start. */
+  guint tellings; /* Number of change notifications for this key so far. */
+  SimTrust trust; /* The cached answer of the last GET. Its record is NULL if there is none. */
+  /* Timestamps of the versions reported to watchers in this daemon run. The table is never
+   * iterated, so its order cannot affect a run. */
   GHashTable *told;
 } SimKey;
 
@@ -59,16 +67,18 @@ typedef enum {
   SIM_OP_GET,
   SIM_OP_LIST,
   SIM_OP_SYNC,
-  SIM_OP_WRITE, /* the whole value */
+  SIM_OP_WRITE, /* Replaces the whole value. */
   SIM_OP_APPEND,
-  SIM_OP_PATCH,    /* `count` cells from `first` on */
-  SIM_OP_TRUNCATE, /* to `first` cells */
-  SIM_OP_ZERO,     /* `count` cells from `first` on, as `bare` says */
-  SIM_OP_CREATE,   /* an empty value, exclusively */
+  SIM_OP_PATCH,    /* Overwrites `count` cells, starting at cell `first`. */
+  SIM_OP_TRUNCATE, /* Sets the file's size to `first` cells. */
+  /* Zeroes or allocates `count` cells from cell `first`, depending on the flags in `bare`. */
+  SIM_OP_ZERO,
+  SIM_OP_CREATE, /* Creates an empty file, and fails if the key exists. */
   SIM_OP_MKDIR,
   SIM_OP_SETATTR,
-  /* that it was read: its number becomes the atime, if it is greater; no version of its own */
-  SIM_OP_NOTE, /* with `count` it joins the patches of these cells, and notes nothing */
+  /* Raises the atime to the operation's number without creating a new version. If `count` is not
+   * 0, compacts the patches of those cells instead and leaves the atime unchanged. */
+  SIM_OP_NOTE,
   SIM_OP_REMOVE,
   SIM_OP_RMDIR,
   SIM_OP_RENAME,
@@ -76,11 +86,11 @@ typedef enum {
 
 typedef enum {
   SIM_PENDING,
-  SIM_ANSWERED, /* reads */
+  SIM_ANSWERED, /* A read or sync that succeeded. */
   SIM_APPLIED,
   SIM_SUPERSEDED,
   SIM_REFUSED,
-  SIM_UNKNOWN, /* changes; reads and syncs that failed */
+  SIM_UNKNOWN, /* A change with an unknown outcome, or a read or sync that failed. */
 } SimOutcome;
 
 typedef struct {
@@ -89,43 +99,55 @@ typedef struct {
 } SimFloor;
 
 typedef struct {
-  guint id; /* from 1 */
+  guint id; /* Number of the operation, starting at 1. */
   guint client;
   SimOpKind kind;
-  SimKey *key, *key2; /* LIST: NULL; SYNC: NULL is all keys */
-  char *dir, *after;  /* LIST */
+  SimKey *key, *key2; /* The affected keys. `key` is NULL for a LIST, and for a SYNC of all keys. */
+  char *dir, *after;  /* For a LIST, the directory and the name after which the page starts. */
   guint limit;
-  gint64 invoke_us, end_us; /* end: G_MAXINT64 while pending */
+  /* Start and end time. `end_us` is G_MAXINT64 while the operation is pending. */
+  gint64 invoke_us, end_us;
   SimOutcome outcome;
   QfsStatus status;
 
-  gsize size;           /* WRITE, APPEND: bytes */
-  guint first, count;   /* cells */
-  guint bare;           /* ZERO: QFS_WRITE_ZERO, QFS_WRITE_KEEP_SIZE with it, or QFS_WRITE_GROW */
-  gboolean exclusive;   /* WRITE; RENAME: no replacing */
-  gboolean conditional; /* WRITE: only if the version is `if_timestamp` */
+  gsize size;         /* Number of bytes of a WRITE or APPEND. */
+  guint first, count; /* The first affected cell and the number of cells. */
+  /* Flags of a ZERO operation: QFS_WRITE_ZERO, optionally with QFS_WRITE_KEEP_SIZE, or
+   * QFS_WRITE_GROW. */
+  guint bare;
+  gboolean exclusive; /* TRUE if a WRITE or RENAME must not replace an existing file. */
+  /* TRUE if a WRITE applies only when the current version has the timestamp `if_timestamp`. */
+  gboolean conditional;
   guint64 if_timestamp;
-  guint if_version;       /* the operation that made it; 0: absent */
-  gboolean has_timestamp; /* WRITE, REMOVE */
+  /* The operation that wrote the expected version, or 0 if the key is expected to be absent. */
+  guint if_version;
+  gboolean has_timestamp; /* TRUE if a WRITE or REMOVE has an explicit timestamp. */
   guint64 timestamp;
   gboolean durable;
 
-  SimFloor floor, floor2; /* of key and key2 when it began */
-  SimFloor *floors;       /* of every key; SYNC: what was acknowledged of it */
-  guint64 issued_floor;   /* greatest timestamp acknowledged before it began */
+  SimFloor floor, floor2; /* Newest known versions of `key` and `key2` when the operation began. */
+  /* For each key, the newest known version (LIST) or the newest acknowledged version (SYNC) when
+   * the operation began. */
+  SimFloor *floors;
+  guint64 issued_floor; /* Highest timestamp that was acknowledged before the operation began. */
 
-  QfsRecord *record; /* the version made or, for reads, seen; NULL: absent, or not known */
-  guint64 offset;    /* APPEND: where the line went */
-  guint seen_content, seen_version; /* GET: operations that wrote the bytes and made the version */
+  /* The version that the operation wrote or read. It is NULL if the key was absent or the
+   * version is unknown. */
+  QfsRecord *record;
+  guint64 offset; /* For an APPEND, the offset at which the line was written. */
+  /* For a GET, the operations that wrote the returned bytes and the returned version. */
+  guint seen_content, seen_version;
 } SimOp;
 
 struct SimHistory {
-  GPtrArray *keys;         /* SimKey */
-  GPtrArray *ops;          /* SimOp; element i has id i + 1 */
-  GHashTable *by_name;     /* looked up, never walked */
-  guint64 greatest_issued; /* acknowledged timestamps that the store issued for keys without
-                              explicit ones */
-  GHashTable *issued;      /* timestamp -> SimOp; looked up, never walked */
+  GPtrArray *keys;     /* All keys, as SimKey. */
+  GPtrArray *ops;      /* All operations, as SimOp. Element i has the id i + 1. */
+  GHashTable *by_name; /* Maps names to keys. Never iterated, to keep runs deterministic. */
+  /* Highest acknowledged timestamp that the store has issued, ignoring keys that get explicit
+   * timestamps. */
+  guint64 greatest_issued;
+  /* Maps issued timestamps to their SimOp. Never iterated, to keep runs deterministic. */
+  GHashTable *issued;
 };
 
 #define SIM_OP_NS(id) (SIM_WALL_START_MS * 1000000 + (gint64)(id))
@@ -136,56 +158,72 @@ static inline guint sim_op_of_ns(gint64 ns) {
 
 SimHistory *sim_history_new(void);
 void sim_history_free(SimHistory *history);
+/* Adds a key and returns it. The history owns the key. */
 SimKey *sim_history_add_key(SimHistory *history, const char *name, SimKeyClass class, guint group);
-SimKey *sim_history_find_key(const SimHistory *history, const char *name); /* NULL: none */
-SimOp *sim_history_op(const SimHistory *history, guint id);                /* NULL: none */
+/* Returns the key with this name, or NULL if there is none. */
+SimKey *sim_history_find_key(const SimHistory *history, const char *name);
+/* Returns the operation with this number, or NULL if there is none. */
+SimOp *sim_history_op(const SimHistory *history, guint id);
 
-/* A new operation that begins now; the caller then fills in what is particular to its kind. */
+/* Records an operation that begins now. The history owns the result, and the caller fills in the
+ * fields that are specific to its kind. */
 SimOp *sim_history_begin(Sim *sim, guint client, SimOpKind kind, SimKey *key, SimKey *key2);
-/* The same for listings of `dir` from `after` (NULL: the first) on. */
+/* Records a listing of `dir` that begins now. The listing starts after the name `after`, or at
+ * the first name if `after` is NULL. */
 SimOp *sim_history_begin_list(Sim *sim, guint client, const char *dir, const char *after,
                               guint limit);
-/* The answer; checks it. `data` is the whole value that a GET read, or NULL. */
+/* Records and checks the answer to an operation. `data` is the complete value that a GET has
+ * read, or NULL. */
 void sim_history_end(Sim *sim, SimOp *op, const QfsRequest *request, GBytes *data);
 
-/* Everything acknowledged so far is on stable storage (the coordinator said that it is settled). */
+/* Records that all versions known so far are on stable storage. Called when the coordinator
+ * reports that all writes are durable. */
 void sim_history_settled(Sim *sim);
+/* Records a power failure. Changes that were not guaranteed to be on stable storage get the
+ * outcome SIM_UNKNOWN. */
 void sim_history_power_lost(Sim *sim);
-/* After kill -9: what was acknowledged is still on W replicas. */
+/* Checks after kill -9 that every acknowledged version is still on a write quorum. */
 void sim_history_check_kept(Sim *sim);
 
-/* The change that made `record` of `key` was acknowledged. */
+/* Records that the write of version `record` of `key` was acknowledged. */
 void sim_history_acked(SimKey *key, const SimOp *op, const QfsRecord *record);
 
-/* Promise 5, from its words and not from the code: higher timestamp, then tombstone, then
- * memcmp. */
-int sim_record_order(const QfsRecord *a, const QfsRecord *b); /* NULL is older than everything */
+/* Compares two versions and returns a negative number, zero or a positive number. NULL is older
+ * than any version. The higher timestamp wins, then a tombstone, and then kind, digest and
+ * encoded bytes decide. This function follows the specification and is deliberately independent
+ * of the store's own comparison. */
+int sim_record_order(const QfsRecord *a, const QfsRecord *b);
 
-/* Is `record` a tombstone that may have been collected meanwhile, or older than one? */
+/* Returns TRUE if `record` is not newer than the newest collected tombstone of the key. */
 static inline gboolean sim_is_purged(const SimKey *key, const QfsRecord *record) {
   return key != NULL && record != NULL && key->purged != NULL &&
          sim_record_order(record, key->purged) <= 0;
 }
-/* A tombstone that was collected elsewhere and stayed: it says nothing. */
+/* Returns TRUE if `record` is a leftover copy of a tombstone that another node has collected.
+ * Such a copy is equivalent to no row. */
 static inline gboolean sim_is_leftover(const SimKey *key, const QfsRecord *record) {
   return sim_is_purged(key, record) && record->kind == QFS_KIND_TOMBSTONE &&
          record->seq <= key->purged_seq;
 }
-/* What the floor still asks for. */
+/* Returns the oldest version that a read may return given `floor`, or NULL if there is no such
+ * limit because the key's tombstone has been collected. */
 static inline const QfsRecord *sim_floor_record(const SimKey *key, const SimFloor *floor) {
   return sim_is_purged(key, floor->record) ? NULL : floor->record;
 }
-/* A node collected `tombstone`. */
+/* Records that a node has collected `tombstone`. */
 void sim_history_purged(Sim *sim, SimKey *key, const QfsRecord *tombstone);
 
-/* Does the operation change its key (or keys)? */
+/* Returns TRUE if the operation is a change, as opposed to a get, listing or sync. */
 gboolean sim_op_changes(const SimOp *op);
-/* May it have had, or still have, an effect? */
+/* Returns TRUE if the operation may have had an effect or may still have one. */
 static inline gboolean sim_op_possible(const SimOp *op) {
   return op->outcome == SIM_PENDING || op->outcome == SIM_APPLIED || op->outcome == SIM_UNKNOWN;
 }
+/* Returns TRUE if the operation, which must be one of the key's changes, deletes `key`. */
 gboolean sim_op_removes(const SimOp *op, const SimKey *key);
+/* Returns TRUE if the operation, which must be one of the key's changes, can create `key`. */
 gboolean sim_op_creates(const SimOp *op, const SimKey *key);
 const char *sim_op_kind_name(SimOpKind kind);
-/* "op 17 write h0 [applied]", for messages; valid until the next few calls. */
+/* Returns a description of the operation for messages. The text is in a static buffer that the
+ * fourth following call overwrites. */
 const char *sim_op_text(const SimOp *op);

@@ -1,9 +1,10 @@
-/* hosts.c - several hosts run the rules of files at once, over one table in memory (kv_table.h).
+/* hosts.c - runs the filesystem rules on several hosts concurrently, over one in-memory table
+ * (kv_table.h).
  *
- * A seed draws the requests, whose turn it is, who is delayed, and which round trip fails. The
- * clocks of the hosts differ. Each decision must be what a plain filesystem does at that moment
- * (hosts_model.h). HOSTS_SEEDS=N in the environment runs more seeds than SEEDS, and
- * HOSTS_START is the first one.
+ * The seed determines the requests, the order in which hosts run, their delays, and the round
+ * trips that fail. The hosts have different clocks. Each decision must match that of a
+ * sequential filesystem model (hosts_model.h). Set HOSTS_SEEDS=N in the environment to run more
+ * than the default number of seeds, and HOSTS_START to choose the first seed.
  */
 #include "hand.h"
 #include "hosts_model.h"
@@ -37,8 +38,8 @@ typedef enum {
 
 typedef struct {
   const char *path;
-  guint names;           /* in each directory */
-  guint weight[ACTIONS]; /* 100 together */
+  guint names;           /* Number of file names used in each directory. */
+  guint weight[ACTIONS]; /* Frequency of each action in percent. */
 } Mix;
 
 static const Mix mixes[] = {
@@ -71,11 +72,11 @@ static const Mix mixes[] = {
 
 typedef struct {
   KvHost host;
-  QfsRequest *request; /* NULL: it is idle */
+  QfsRequest *request; /* The pending request, or NULL if the host is idle. */
   KvCall *call;
   Action action;
-  guint sleeps_until; /* a step of the run */
-  guint64 seen;       /* the timestamp of its last answer, for compare-and-swap */
+  guint sleeps_until; /* Step of the run until which the host is suspended. */
+  guint64 seen;       /* Timestamp from the host's last answer, for compare-and-swap. */
 } Host;
 
 typedef struct {
@@ -88,7 +89,8 @@ typedef struct {
   KvTable *table;
   HostsModel *model;
   guint step;
-  /* the root, and some that were made; perhaps removed since */
+  /* Inode numbers of the root and of some created directories, which may since have been
+   * removed. */
   guint64 directories[DIRECTORIES_KNOWN];
   Tally *tally;
 } Run;
@@ -98,7 +100,7 @@ static char *draw_key(Run *run) {
   return qfs_key_in(run->directories[sim_random_below(&run->random, DIRECTORIES_KNOWN)], name);
 }
 
-/* Mostly a line; sometimes several chunks. */
+/* Returns a random size, usually up to 200 bytes and occasionally several chunks. */
 static gsize draw_size(Run *run) {
   return 1 + sim_random_below(&run->random,
                               sim_random_percent(&run->random, 4) ? 3 * QFS_CHUNK_SIZE : 200);
@@ -228,7 +230,7 @@ static void test_mix(gconstpointer data) {
     run_seed(mix, seed, &tally);
   g_test_message("%u seeds: %u conflicts, %u calls failed, %u were done without an answer", seeds,
                  tally.conflicts, tally.failed, tally.done_unknown);
-  /* The runs have met what they are for. */
+  /* Verify that the runs exercised conflicts, failures, unknown outcomes and every action. */
   g_assert_true(tally.conflicts >= seeds && tally.failed >= seeds && tally.done_unknown > 0);
   for (Action action = 0; action < ACTIONS; action++)
     g_assert_true(mix->weight[action] == 0 || tally.done[action] >= seeds / 10);

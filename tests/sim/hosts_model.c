@@ -1,4 +1,4 @@
-/* hosts_model.c - see hosts_model.h. */
+/* hosts_model.c - implements the sequential filesystem model and compares it with the table. */
 #include "hosts_model.h"
 
 #include <string.h>
@@ -6,14 +6,14 @@
 typedef struct {
   guint64 number, timestamp;
   gboolean is_directory;
-  guint64 parent; /* of a directory */
+  guint64 parent; /* For a directory, the inode number of its parent. */
   guint names;
   GByteArray *bytes;
 } Inode;
 
 struct HostsModel {
-  GHashTable *names;  /* key -> Inode */
-  GHashTable *inodes; /* number -> Inode; also those that have no name any more */
+  GHashTable *names;  /* Maps each key to its Inode. */
+  GHashTable *inodes; /* Maps numbers to Inode, including inodes without a name. */
 };
 
 static void inode_free(gpointer data) {
@@ -64,8 +64,8 @@ static gboolean is_below(const HostsModel *model, const char *key, const Inode *
   return at == directory->number;
 }
 
-/* `inode` NULL: the name goes. A file that loses its last name gets the name `keep`, if there is
- * one. */
+/* Points the name `key` at `inode`, or removes the name if `inode` is NULL. A file that thereby
+ * loses its last name gets the name `keep`, unless `keep` is NULL. */
 static void set_name(HostsModel *model, const char *key, Inode *inode, const char *keep) {
   Inode *former = named(model, key);
   g_hash_table_remove(model->names, key);
@@ -82,7 +82,7 @@ static Inode *make(HostsModel *model, const char *key, gboolean is_directory,
                    const QfsTxn *decision) {
   g_assert_cmpstr(qfs_status_name(decision->status), ==, qfs_status_name(QFS_OK));
   const Inode *former = numbered(model, decision->record->number);
-  /* F2 */
+  /* An inode number is never reused, except when a removed directory is created again. */
   g_assert_true(former == NULL || (is_directory && former->is_directory && former->names == 0));
   Inode *inode = g_new(Inode, 1);
   *inode = (Inode){.number = decision->record->number,
@@ -207,7 +207,8 @@ static QfsStatus carry_out(HostsModel *model, const QfsRequest *request, const Q
 void hosts_model_apply(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
   const QfsStatus expected = carry_out(model, request, decision);
   g_assert_cmpstr(qfs_status_name(decision->status), ==, qfs_status_name(expected));
-  g_assert_false(decision->superseded); /* whatever the host's clock says */
+  /* A write is never superseded, however far behind its host's clock is. */
+  g_assert_false(decision->superseded);
   g_assert_cmpint(decision->n_events > 0, ==, decision->n_writes > 0);
   for (guint i = 0; i < decision->n_writes; i++) {
     const QfsRecord *record = decision->writes[i].record;
@@ -258,5 +259,6 @@ void hosts_model_compare(const HostsModel *model, KvTable *table, gboolean with_
       compare_bytes(table, record, inode);
   }
   g_assert_cmpuint(names, ==, g_hash_table_size(model->names));
-  g_assert_cmpuint(kv_table_objects(table), ==, objects); /* T4 */
+  /* The table must have exactly the objects that records refer to. */
+  g_assert_cmpuint(kv_table_objects(table), ==, objects);
 }

@@ -1,7 +1,8 @@
-/* hosts_model.h - a filesystem as POSIX describes it, one request at a time: the judge of hosts.c.
+/* hosts_model.h - a sequential model of a POSIX filesystem, against which hosts.c checks
+ * results.
  *
- * The model has inodes and names, and shares no code with cluster/files/. A failed check ends the
- * process.
+ * The model has inodes and names, and shares no code with cluster/files/. It executes one
+ * request at a time on one thread. A failed check aborts the process.
  */
 #pragma once
 
@@ -11,8 +12,10 @@ typedef struct HostsModel HostsModel;
 
 HostsModel *hosts_model_new(void);
 void hosts_model_free(HostsModel *model);
-/* Carries out the request, and checks that `decision` says the same. The model takes only the
- * numbers of new files and the timestamps from it. */
+/* Executes the request on the model and checks that `decision` has the same result. The model
+ * adopts only timestamps and the inode numbers of new files from `decision`. */
 void hosts_model_apply(HostsModel *model, const QfsRequest *request, const QfsTxn *decision);
-/* The table has the model's names and files and no others, and keeps F1 to F3 of files.h. */
+/* Checks that the table has exactly the model's names and files, and that parent directories,
+ * inode numbers and hard links are consistent. Also compares file contents if `with_bytes` is
+ * TRUE. */
 void hosts_model_compare(const HostsModel *model, KvTable *table, gboolean with_bytes);

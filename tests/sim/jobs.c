@@ -1,4 +1,4 @@
-/* jobs.c - see jobs.h. */
+/* jobs.c - runs batches of seeds in child processes and collects their results. */
 #include "jobs.h"
 
 #include <errno.h>
@@ -10,25 +10,25 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Lies in memory shared with the process that runs the seeds. */
+/* The progress and results of a batch, in memory shared with the child process. */
 typedef struct {
-  guint at; /* the seed of the batch that is under way */
+  guint at; /* Index within the batch of the seed that is running. */
   SimResult result[SIM_BATCH_MAX];
 } Shared;
 
 typedef struct {
-  pid_t pid; /* 0: free */
+  pid_t pid; /* The child process, or 0 if this job slot is free. */
   guint64 first;
   guint n;
-  guint reported; /* of them */
+  guint reported; /* Number of seeds of the batch that have been reported. */
   Shared *shared;
-  int log_fd; /* what the seed under way wrote to standard error */
+  int log_fd; /* File that receives the standard error output of the running seed. */
 } Job;
 
-/* ---- in the process of a seed ---- */
+/* ---- Code that runs in a child process ---- */
 
-/* Where a seed of the process `owner` has its directories; it runs there, so that its trace does
- * not tell. */
+/* Returns the scratch directory for a seed of the parent process `owner`. The seed runs with
+ * this working directory, so that the varying path does not appear in its trace. */
 static char *scratch_dir(pid_t owner, guint64 seed) {
   const char *base = g_file_test("/dev/shm", G_FILE_TEST_IS_DIR) ? "/dev/shm" : g_get_tmp_dir();
   return g_strdup_printf("%s/qfs-sim-%d-%" G_GUINT64_FORMAT, base, (int)owner, seed);
@@ -48,7 +48,8 @@ static void remove_tree(const char *path) {
   g_rmdir(path);
 }
 
-/* Of the processor, which a busy machine does not change. 0: no limit. */
+/* Limits the CPU time of the process, which unlike real time does not depend on the machine's
+ * load. A value of 0 removes the limit. */
 static void limit_time(gint seconds) {
   struct itimerval limit = {.it_value.tv_sec = seconds};
   setitimer(ITIMER_PROF, &limit, NULL);
@@ -74,7 +75,8 @@ static void run_seed(const SimJobsConfig *config, guint64 seed, const SimTrace *
 }
 
 static void prepare_process(void) {
-  mallopt(M_MMAP_THRESHOLD, 1 << 26); /* files of simulated disks come and go */
+  /* Keep freed memory for reuse, because simulated files are allocated and freed often. */
+  mallopt(M_MMAP_THRESHOLD, 1 << 26);
   mallopt(M_TRIM_THRESHOLD, 1 << 28);
   mallopt(M_TOP_PAD, 1 << 22);
 }
@@ -131,7 +133,7 @@ static void start(const SimJobsConfig *config, Job *job, guint64 first, guint n)
   _exit(0);
 }
 
-/* What ended the process of a seed; NULL: it is fine. */
+/* Returns a newly allocated description of why a seed failed, or NULL if it passed. */
 static char *verdict(const SimResult *result, int wait_status) {
   if (WIFSIGNALED(wait_status))
     return g_strdup_printf("%s (signal %d)", WTERMSIG(wait_status) == SIGPROF ? "hangs" : "crashed",
@@ -148,7 +150,8 @@ static void remove_scratch(guint64 seed) {
   remove_tree(scratch);
 }
 
-/* Reports the seeds that the process has come to the end of. TRUE: its last one failed. */
+/* Reports the results of the seeds that an exited process has run. Returns TRUE if its last seed
+ * failed. */
 static gboolean finish(Job *job, int wait_status, SimSeedDone done, gpointer data) {
   const guint last = job->shared->at;
   for (guint i = 0; i < last; i++)
@@ -163,9 +166,10 @@ static gboolean finish(Job *job, int wait_status, SimSeedDone done, gpointer dat
   return why != NULL;
 }
 
-/* ---- many ---- */
+/* ---- Running many seeds ---- */
 
-/* Few seeds are shared out evenly. */
+/* Returns the size of the next batch. Batches shrink towards the end, so that the remaining
+ * seeds are spread evenly over the processes. */
 static guint batch_size(const SimJobsConfig *config, guint64 next, guint64 end) {
   return (guint)CLAMP((end - next) / (2 * config->jobs), 1, SIM_BATCH_MAX);
 }
@@ -179,14 +183,15 @@ void sim_jobs_run(const SimJobsConfig *config, guint64 first, guint64 n, SimSeed
   g_assert(config->jobs >= 1 && config->jobs <= SIM_JOBS_MAX);
   for (guint i = 0; i < config->jobs; i++)
     jobs[i] = (Job){.log_fd = memfd_create("sim-log", 0), .shared = shared_new(sizeof(Shared))};
-  gboolean left = TRUE; /* seeds to begin */
+  gboolean left = TRUE; /* TRUE while there may be seeds left to start. */
   while (left || running > 0) {
     left = FALSE;
     for (guint i = 0; i < config->jobs; i++) {
       Job *job = &jobs[i];
       if (job->pid != 0 || (failed && config->until_failure))
         continue;
-      if (job->reported < job->n) { /* those behind a failed one */
+      /* Continue with the seeds that follow a failed seed in its batch. */
+      if (job->reported < job->n) {
         start(config, job, job->first + job->reported, job->n - job->reported);
         running++;
       } else if (next < end) {
@@ -213,7 +218,7 @@ void sim_jobs_run(const SimJobsConfig *config, guint64 first, guint64 n, SimSeed
   }
 }
 
-/* ---- one, with its trace ---- */
+/* ---- Running one seed with tracing ---- */
 
 char *sim_jobs_trace(const SimJobsConfig *config, guint64 seed, FILE *out, SimResult *out_result) {
   SimResult *result = shared_new(sizeof *result);

@@ -1,14 +1,17 @@
-/* linear.c - is there one order of a group's operations that explains every answer?
+/* linear.c - checks linearizability by searching for an order of operations that explains every
+ * answer.
  *
- * Source: Wing and Gong, "Testing and verifying concurrent objects", 1993, with the cache of seen
- * configurations of Lowe, "Testing for linearizability", 2017. A group is up to SLOTS keys that
- * some operation joins (rename, or a directory and what is in it). The state is, per key, who wrote
- * its bytes and who made its version. Independent of the checks by version order in check.c:
- * timestamps are not looked at.
+ * The algorithm is that of Wing and Gong, "Testing and verifying concurrent objects", 1993, with
+ * the cache of visited configurations from Lowe, "Testing for linearizability", 2017. Each group
+ * of keys is checked separately. A group has up to SLOTS keys that are connected by renames, or
+ * consists of a directory and its files. The state of a key is the pair of operations that wrote
+ * its bytes and its version. The search ignores timestamps, so it is independent of the checks
+ * in check.c.
  *
- * A change whose outcome is unknown may take place at any time after it began, or never. The search
- * is bounded; a history that exceeds the bound counts as undecided. What happened since the first
- * loss of power is left out: unpromised effects that were seen may be gone after it.
+ * A change with an unknown outcome may take effect at any time after it began, or never. The
+ * search is bounded, and a history that exceeds the bound counts as undecided. Operations after
+ * the first power failure are left out, because it may undo changes that clients have already
+ * seen.
  */
 #include "check.h"
 
@@ -19,7 +22,9 @@
 #define STEPS_MAX 60000
 
 typedef struct {
-  guint32 content, version; /* operations; version 0: absent */
+  /* Numbers of the operations that wrote the key's bytes and version. Version 0 means that the
+   * key is absent. */
+  guint32 content, version;
 } Cell;
 
 typedef enum { EFFECT_NONE, EFFECT_SET, EFFECT_CLEAR, EFFECT_TOUCH, EFFECT_MOVE } Effect;
@@ -27,8 +32,10 @@ typedef enum { EFFECT_NONE, EFFECT_SET, EFFECT_CLEAR, EFFECT_TOUCH, EFFECT_MOVE 
 typedef struct {
   gint64 invoke_us, end_us;
   gboolean optional;
-  guint8 need_there, need_absent; /* slots, as bits */
-  gint8 see, see_not;             /* slot that must (not) be `seen`; -1: none */
+  /* Bit masks of the keys that must exist and that must be absent. */
+  guint8 need_there, need_absent;
+  /* Slots whose state must equal `seen` and must differ from `seen`, or -1 for none. */
+  gint8 see, see_not;
   gboolean see_content;
   Cell seen;
   Effect effect;
@@ -49,14 +56,15 @@ typedef struct {
 typedef struct {
   Step step[OPS_MAX];
   guint n;
-  guint required;   /* steps that are not optional */
-  GHashTable *seen; /* Configuration; looked up, never walked */
+  guint required; /* Number of steps that are not optional. */
+  /* Configurations already visited. Never iterated, to keep runs deterministic. */
+  GHashTable *seen;
   guint steps;
   const SimKey *slots[SLOTS];
   guint n_slots;
 } Search;
 
-/* ---- steps from operations ---- */
+/* ---- Converting operations into search steps ---- */
 
 static int slot_of(const Search *search, const SimKey *key) {
   for (guint i = 0; i < search->n_slots; i++)
@@ -84,17 +92,18 @@ static guint8 bits_of_class(const Search *search, SimKeyClass class) {
   return bits;
 }
 
+/* Fills in the state that a get has observed. A key that takes part in renames is compared only
+ * by the writer of its bytes, because one rename writes versions of two keys. */
 static void add_get(Step *step, const SimOp *op, int slot) {
   step->see = (gint8)slot;
   step->see_content = op->record != NULL && op->record->kind == QFS_KIND_VALUE;
   step->seen =
       qfs_record_exists(op->record) ? (Cell){op->seen_content, op->seen_version} : (Cell){0, 0};
-  if (op->key->class ==
-      SIM_KEY_TOKEN) /* a rename's version has two ends: who wrote the bytes tells */
+  if (op->key->class == SIM_KEY_TOKEN)
     step->seen.version = step->seen.content;
 }
 
-/* A change that took place, or may have. */
+/* Fills in the preconditions and the effect of a change that took effect or may have done so. */
 static void add_effect(const Search *search, Step *step, const SimOp *op, int slot) {
   step->slot = (guint8)slot;
   step->value = (Cell){op->id, op->id};
@@ -148,7 +157,8 @@ static void add_effect(const Search *search, Step *step, const SimOp *op, int sl
   }
 }
 
-/* A change that was refused because of what it found. FALSE: its refusal says nothing. */
+/* Fills in the state that a refused change must have observed. Returns FALSE if the error
+ * implies nothing about the state. */
 static gboolean add_refusal(const Search *search, Step *step, const SimOp *op, int slot) {
   switch (op->status) {
   case QFS_EXISTS:
@@ -170,10 +180,12 @@ static gboolean add_refusal(const Search *search, Step *step, const SimOp *op, i
   }
 }
 
-/* FALSE: the operation has no place in the search. */
+/* Converts an operation into a search step. Returns FALSE if the operation is irrelevant to the
+ * search. */
 static gboolean make_step(const Search *search, const SimOp *op, gint64 horizon_us, Step *step) {
   int slot = slot_of(search, op->key);
-  gboolean late = op->end_us >= horizon_us; /* as if it were still pending */
+  /* An operation that ends after the horizon is treated as pending. */
+  gboolean late = op->end_us >= horizon_us;
   *step =
       (Step){.invoke_us = op->invoke_us, .end_us = op->end_us, .see = -1, .see_not = -1, .op = op};
   switch (op->outcome) {
@@ -220,7 +232,7 @@ static gboolean is_match(const Step *step, Cell cell) {
          (!step->see_content || cell.content == step->seen.content);
 }
 
-/* FALSE: the step cannot happen in this state. */
+/* Applies a step to the state. Returns FALSE if the step is impossible in this state. */
 static gboolean apply(const Step *step, State *state) {
   for (guint i = 0; i < SLOTS; i++) {
     gboolean there = state->cell[i].version != 0;
@@ -253,13 +265,15 @@ static gboolean apply(const Step *step, State *state) {
   return TRUE;
 }
 
-/* TRUE: an order was found, or the bound was reached. */
+/* Searches depth first from configuration `at`. Returns TRUE if a valid order was found or the
+ * step limit was reached. */
 static gboolean explore(Search *search, const Configuration *at, guint required_done) {
   if (required_done == search->required || ++search->steps > STEPS_MAX)
     return TRUE;
   if (!g_hash_table_add(search->seen, g_memdup2(at, sizeof *at)))
     return FALSE;
-  gint64 first_end_us = G_MAXINT64; /* nothing that began later can come before what ends here */
+  /* Earliest end of any remaining step. A step that began later cannot be next. */
+  gint64 first_end_us = G_MAXINT64;
   for (guint i = 0; i < search->n; i++)
     if (!is_done(at, i))
       first_end_us = MIN(first_end_us, search->step[i].end_us);
@@ -283,7 +297,8 @@ static gboolean has_steps(SimKeyClass class) {
   return class != SIM_KEY_LOG && class != SIM_KEY_PATCHED;
 }
 
-/* Collects what began before `horizon`; FALSE: too much. */
+/* Collects the steps of the operations that began before `horizon_us`. Returns FALSE if there
+ * are too many. */
 static gboolean collect(Sim *sim, Search *search, gint64 horizon_us) {
   search->n = search->required = 0;
   for (guint i = 0; i < sim->history->ops->len; i++) {
@@ -309,7 +324,8 @@ static void check_group(Sim *sim, guint group, gint64 horizon_us) {
   }
   if (search.n_slots == 0)
     return;
-  while (!collect(sim, &search, horizon_us)) /* too long: a beginning of it is a history too */
+  /* If the history is too long, check a prefix of it, which must be linearizable too. */
+  while (!collect(sim, &search, horizon_us))
     horizon_us = search.step[OPS_MAX / 2].invoke_us;
   search.seen = g_hash_table_new_full(configuration_hash, configuration_equal, g_free, NULL);
   Configuration start;

@@ -1,4 +1,4 @@
-/* linked.c - see linked.h. */
+/* linked.c - contains the clients of the hard link workload. */
 #include "linked_private.h"
 
 #include "check.h"
@@ -29,7 +29,7 @@ SimLinked *sim_linked_new(Sim *sim) {
   linked->files = g_ptr_array_new_with_free_func(file_free);
   linked->orphans = g_ptr_array_new_with_free_func(orphan_free);
   linked->values = g_array_new(FALSE, FALSE, sizeof(gsize));
-  g_array_append_val(linked->values, ((gsize){0})); /* SIM_LINKED_WHITEOUT */
+  g_array_append_val(linked->values, ((gsize){0})); /* Reserve the index SIM_LINKED_WHITEOUT. */
   for (guint i = 0; i < SIM_LINKED_NAMES; i++)
     linked->name[i] = SIM_LINKED_NONE;
   return linked;
@@ -78,7 +78,7 @@ static void judged(Sim *sim, const SimLinkedAsk *ask, const QfsRequest *request)
   SimLinked *linked = sim->linked;
   const QfsStatus status = request->status;
   if (status == QFS_NO_QUORUM || status == QFS_NO_SPACE)
-    return; /* no effect */
+    return; /* The request was refused and had no effect. */
   if (status == QFS_UNKNOWN || status == QFS_IO) {
     if (ask->kind != READ)
       sim_linked_forget(linked);
@@ -118,7 +118,8 @@ static void answered(QfsRequest *request, gpointer data) {
   again(sim);
 }
 
-/* The value was staged under the name: published, it goes to where the name leads. */
+/* Publishes a value that was staged under a name. If the name is a hard link, the value goes to
+ * the linked file. */
 static void staged(QfsRequest *request, gpointer data) {
   SimLinkedAsk *ask = data;
   if (request->status != QFS_OK) {
@@ -139,7 +140,8 @@ static void stage(QfsRequest *request) {
   request->flags = QFS_WRITE_STAGE;
 }
 
-/* Every value has a size of its own. */
+/* Registers a new value and returns its index. Each value has a unique size, by which it can be
+ * identified. */
 static guint new_value(SimLinked *linked) {
   const gsize size = (sim_random_percent(&linked->random, 25) ? 100000 : 100) + linked->values->len;
   g_array_append_val(linked->values, size);
@@ -176,13 +178,15 @@ static QfsRequest *request_of(SimLinked *linked, SimLinkedAsk *ask) {
   if ((ask->kind == UNLINK || ask->kind == RENAME || ask->kind == WHITEOUT) &&
       sim_random_percent(&linked->random, 50)) {
     request->keep = g_strdup_printf("/orphan/%u", linked->values->len);
-    g_array_append_val(linked->values, ((gsize){0})); /* no number is used again */
+    /* Consume an index, so that this key is never used again. */
+    g_array_append_val(linked->values, ((gsize){0}));
     ask->keep = g_strdup(request->keep);
   }
   return request;
 }
 
-/* A turn of each name behind whatever was asked for earlier, then a look at each. */
+/* Returns the next request for rebuilding the model. The client first changes each name, which
+ * waits for earlier requests on that name, and then reads each name. */
 static QfsRequest *learning_request(SimLinked *linked, SimLinkedAsk *ask) {
   ask->a = linked->learning % SIM_LINKED_NAMES;
   ask->value = linked->learning;
@@ -197,7 +201,7 @@ static QfsRequest *learning_request(SimLinked *linked, SimLinkedAsk *ask) {
   return request;
 }
 
-/* What is known is made use of: mostly names that are there, and free ones to link to. */
+/* Chooses the names for an operation, preferring names for which the model predicts success. */
 static void choose_names(SimLinked *linked, SimLinkedAsk *ask) {
   for (guint tries = 0; tries < 4; tries++) {
     ask->a = sim_random_below(&linked->random, SIM_LINKED_NAMES);

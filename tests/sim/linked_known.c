@@ -1,5 +1,4 @@
-/* linked_known.c - what the names of linked files must be, as far as that is known. See
- * linked.h. */
+/* linked_known.c - maintains the hard link workload's model of which file each name refers to. */
 #include "linked_private.h"
 
 #include "check.h"
@@ -14,14 +13,15 @@ gboolean sim_linked_is_own_key(const char *key) {
   return g_str_has_prefix(key, QFS_LINK_DIR "/");
 }
 
-/* ---- what is known ---- */
+/* ---- The model ---- */
 
 void sim_linked_forget(SimLinked *linked) {
   linked->known = FALSE;
   linked->learning = 0;
 }
 
-/* What was not asked to be durable may be undone. */
+/* A power failure may undo any change of this workload, because none of them requests
+ * durability. */
 void sim_linked_note_power_loss(Sim *sim) {
   SimLinked *linked = sim->linked;
   if (linked->power_losses == sim->power_losses)
@@ -61,7 +61,6 @@ static void lose(SimLinked *linked, guint name, const SimLinkedAsk *ask) {
   g_ptr_array_add(linked->orphans, orphan);
 }
 
-/* What the operation must come to as things are. */
 QfsStatus sim_linked_expected(const SimLinked *linked, const SimLinkedAsk *ask) {
   gboolean a = linked->name[ask->a] != SIM_LINKED_NONE, b = linked->name[ask->b] != SIM_LINKED_NONE;
   if (ask->kind == MAKE)
@@ -105,7 +104,6 @@ void sim_linked_apply(SimLinked *linked, const SimLinkedAsk *ask) {
   }
 }
 
-/* The record that a GET of the name gave is what it must be. */
 void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record) {
   SimLinked *linked = sim->linked;
   g_autofree char *name = sim_linked_name(i);
@@ -128,8 +126,7 @@ void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record) {
     file->key = g_strdup(record->key);
 }
 
-/* ---- learning: every name's turn comes, so that nothing asked for earlier is still to come; then
- * all are read ---- */
+/* ---- Rebuilding the model from the records that the store returns ---- */
 
 gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *record) {
   if (record == NULL) {
@@ -147,8 +144,7 @@ gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *re
   return TRUE;
 }
 
-/* Which value it is: by its bytes if they are there, else by its size, which each value has for
- * itself. */
+/* A value is identified by its size, because no two values have the same size. */
 void sim_linked_identify(Sim *sim, guint i, const QfsRecord *record) {
   SimLinked *linked = sim->linked;
   guint found = SIM_LINKED_NONE;

@@ -1,19 +1,25 @@
-/* linked_private.h - what the files of the linking clients share: linked.c (the clients),
- * linked_known.c (what must be so), linked_rest.c (whether it is, at rest). See linked.h. */
+/* linked_private.h - state shared by the files of the hard link workload.
+ *
+ * linked.c contains the clients, linked_known.c contains the model of the expected state, and
+ * linked_rest.c compares an idle store with the model. The invariants and the rules for
+ * threading and errors are in linked.h.
+ */
 #pragma once
 
 #include "linked.h"
 
 #define SIM_LINKED_NAMES 5
 #define SIM_LINKED_NONE G_MAXUINT
-/* Numbers of values, apart from those of other operations. */
+/* First number for the values of this workload, chosen not to collide with other operations. */
 #define SIM_LINKED_VALUE_BASE 2000000
-/* The value of the special file that a rename may leave: no bytes, and none can be written. */
+/* Value index of the whiteout file that a rename can leave. It is empty and cannot be written. */
 #define SIM_LINKED_WHITEOUT 0
 
 typedef struct {
-  guint value; /* index in values */
-  char *key;   /* its own; NULL: it has one name only, or its key is not known */
+  guint value; /* Index of the file's value in the `values` array. */
+  /* Key of the file's shared record, or NULL if the file has only one name or the key is
+   * unknown. */
+  char *key;
 } SimLinkedFile;
 
 typedef struct {
@@ -25,16 +31,19 @@ typedef struct {
 struct SimLinked {
   SimRandom random;
   gboolean active, wild;
-  guint busy;                   /* clients whose request is under way */
-  guint left;                   /* operations still to begin */
-  gboolean known;               /* what follows is so */
-  guint name[SIM_LINKED_NAMES]; /* index of its file, or SIM_LINKED_NONE */
-  GPtrArray *files;             /* SimLinkedFile, also those that are gone */
-  guint learning;               /* names whose turn came, then names read; restarts at 0 */
+  guint busy;                   /* Number of clients with a pending request. */
+  guint left;                   /* Number of operations still to be started. */
+  gboolean known;               /* TRUE if `name` and `files` match the store. */
+  guint name[SIM_LINKED_NAMES]; /* For each name, the index of its file, or SIM_LINKED_NONE. */
+  GPtrArray *files;             /* All files as SimLinkedFile, including removed files. */
+  /* Number of completed steps in rebuilding the model. Each name is first changed, and then each
+   * name is read. A failure resets the count to 0. */
+  guint learning;
   guint power_losses;
-  /* gsize: sizes of all values ever written; their numbers count from SIM_LINKED_VALUE_BASE */
+  /* Sizes (gsize) of all values written so far. Element i belongs to the value with the number
+   * SIM_LINKED_VALUE_BASE + i. */
   GArray *values;
-  GPtrArray *orphans; /* SimOrphan */
+  GPtrArray *orphans; /* Unlinked files that were kept open, as SimOrphan. */
 };
 
 typedef enum { MAKE, WRITE, LINK, UNLINK, RENAME, WHITEOUT, EXCHANGE, READ } SimLinkedKind;
@@ -42,23 +51,35 @@ typedef enum { MAKE, WRITE, LINK, UNLINK, RENAME, WHITEOUT, EXCHANGE, READ } Sim
 typedef struct {
   Sim *sim;
   SimLinkedKind kind;
-  guint a, b, value; /* of what it learns: how much had been learnt */
-  gboolean learns;   /* not of the workload */
+  /* Indexes of the two names and of the value. In a request that rebuilds the model, `value` is
+   * the step number. */
+  guint a, b, value;
+  gboolean learns; /* TRUE if the request only serves to rebuild the model. */
   char *keep;
 } SimLinkedAsk;
 
-/* Names sort before and after the keys of files. */
+/* Returns the i-th name, newly allocated. Some names sort before the keys of hard-linked files
+ * and some after them. */
 char *sim_linked_name(guint i);
+/* Returns TRUE if `key` is the key of a hard-linked file's shared record. */
 gboolean sim_linked_is_own_key(const char *key);
+/* Marks the model as out of date, so that the client rebuilds it. */
 void sim_linked_forget(SimLinked *linked);
+/* Marks the model as out of date if a power failure has occurred since the last call. */
 void sim_linked_note_power_loss(Sim *sim);
-guint sim_linked_count(const SimLinked *linked, guint file); /* its names */
+/* Returns the number of names that the file has in the model. */
+guint sim_linked_count(const SimLinked *linked, guint file);
 SimLinkedFile *sim_linked_file_at(const SimLinked *linked, guint name);
+/* Returns the status that the operation must have according to the model. */
 QfsStatus sim_linked_expected(const SimLinked *linked, const SimLinkedAsk *ask);
+/* Applies a successful operation to the model. */
 void sim_linked_apply(SimLinked *linked, const SimLinkedAsk *ask);
-/* What was read of a name that is known. */
+/* Checks the record that a GET of the i-th name returned against the model. */
 void sim_linked_check_record(Sim *sim, guint i, const QfsRecord *record);
-/* What was read of a name that is not: learns which file it is; which value that has. */
+/* Updates the model with the file that a GET of the i-th name returned. Returns FALSE if
+ * `record` is NULL, which means that the name does not exist. */
 gboolean sim_linked_is_there_now(SimLinked *linked, guint i, const QfsRecord *record);
+/* Determines which value the i-th name has and stores it in the model. */
 void sim_linked_identify(Sim *sim, guint i, const QfsRecord *record);
+/* Checks the link counts of `records`, which has one record or NULL for each name. */
 void sim_linked_check_counts(Sim *sim, const QfsRecord *const *records);

@@ -1,4 +1,4 @@
-/* linked_rest.c - the linked files of a store at rest. See linked.h. */
+/* linked_rest.c - checks the files of the hard link workload when the store is idle. */
 #include "linked_private.h"
 
 #include "ask.h"
@@ -39,7 +39,7 @@ static void check_bytes(Sim *sim, QfsRecord *record, guint value) {
   qfs_request_free(read);
 }
 
-/* NULL: there is none. */
+/* Returns a new reference to the record of `key`, or NULL if the key does not exist. */
 static QfsRecord *get(Sim *sim, const char *key) {
   QfsRequest *request = sim_ask(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
   SIM_CHECK(sim, request->status == QFS_OK || request->status == QFS_NOT_FOUND, "%s: %s", key,

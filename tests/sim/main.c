@@ -1,8 +1,9 @@
-/* main.c - the command line, and what is printed of many seeds (jobs.h).
+/* main.c - the simulator's command line and its reports.
  *
- * Prints a line per seed with -v; for a failure the seed, the broken invariant, the end of the
- * trace (from a second run of the same seed with the trace on) and the command that replays it.
- * With --tap the same as test points over chunks of seeds.
+ * With -v, the program prints a line for each seed. For a failure, it prints the seed, the
+ * violated invariant, an excerpt of the trace, and the command that replays the seed. The trace
+ * comes from a second run of the same seed. With --tap, groups of seeds are reported as TAP test
+ * points.
  */
 #include "faults.h"
 #include "hand.h"
@@ -19,7 +20,7 @@ static struct {
   gboolean unlimited, past, verbose, trace, until_failure, directed, list;
   char *storage;
   gint jobs, nodes, replicas, tail;
-  gint timeout_s; /* a seed that takes more seconds of the processor hangs */
+  gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
   char *tap, *scenario;
 } arguments = {.seeds = 100, .start = 1, .seed = -1, .jobs = 2, .tail = 40, .timeout_s = 60};
 
@@ -61,7 +62,8 @@ static const char *replay_options(void) {
   return text;
 }
 
-/* A failing seed is run again with the trace on: the same happens. */
+/* Reports a failed seed. The seed is run again with tracing on, which reproduces the same
+ * events. */
 static void report_failure(guint64 seed, const char *why, const char *log) {
   printf("# seed %" G_GUINT64_FORMAT " FAILED: %s\n", seed, why);
   if (log != NULL)
@@ -165,7 +167,8 @@ static void print_totals(const Totals *t, gint64 real_us) {
 
 /* ---- test points ---- */
 
-/* What this program prints for a seed, in a process of its own: other addresses, same trace. */
+/* Runs this program on one seed and returns its trace. The new process has different memory
+ * addresses, but must produce the same trace. */
 static char *replay(guint64 seed) {
   g_autofree char *number = g_strdup_printf("%" G_GUINT64_FORMAT, seed);
   char *command[] = {"/proc/self/exe", "--seed", number, "--trace", NULL};

@@ -1,16 +1,17 @@
-/* mem_disk.c - see mem_disk.h. */
+/* mem_disk.c - implements the in-memory disk with its indexes and its undo log. */
 #include "mem_disk.h"
 
 #include <string.h>
 
 typedef enum { UNDO_ROW, UNDO_CHUNK, UNDO_INTENT, UNDO_META } UndoKind;
 
-/* How a row was before; NULL: there was none. */
+/* An undo entry with the previous contents of one row. The pointer to those contents is NULL if
+ * the row did not exist. */
 typedef struct {
   UndoKind kind;
   char *key;
   MemRow *row;
-  QfsChunk chunk; /* which one */
+  QfsChunk chunk; /* Identifies the chunk row, and has no data. */
   QfsChunk *old_chunk;
   guint64 intent;
   GPtrArray *records;
@@ -34,7 +35,7 @@ static void undo_free(gpointer data) {
   g_free(undo);
 }
 
-/* ---- orders ---- */
+/* ---- Sort orders ---- */
 
 static int compare_u64(guint64 a, guint64 b) {
   return a < b ? -1 : a > b;
@@ -69,7 +70,7 @@ static int compare_intents(gconstpointer a, gconstpointer b, gpointer unused) {
   return compare_u64(((const MemIntent *)a)->id, ((const MemIntent *)b)->id);
 }
 
-/* ---- life ---- */
+/* ---- Creating and freeing ---- */
 
 MemDisk *mem_disk_new(guint32 node) {
   MemDisk *disk = g_new0(MemDisk, 1);
@@ -109,7 +110,7 @@ void mem_disk_free(MemDisk *disk) {
   g_free(disk);
 }
 
-/* ---- placing rows, without undo: the old one is returned ---- */
+/* ---- Replacing a row without an undo entry, and returning the old row ---- */
 
 static MemRow *find_row(const MemDisk *disk, const char *key) {
   return g_hash_table_lookup(disk->row_of, key);
@@ -284,7 +285,7 @@ void mem_disk_lose_power(MemDisk *disk, guint keep) {
   for (guint i = disk->commits->len; i-- > keep;)
     undo_all(disk, g_ptr_array_index(disk->commits, i));
   g_ptr_array_set_size(disk->commits, (gint)MIN(keep, disk->commits->len));
-  make_stable(disk); /* what is left was read from the disk: it is on it */
+  make_stable(disk); /* The commits that survived the power failure are on stable storage. */
 }
 
 gboolean mem_disk_keep_copy(MemDisk *disk) {
@@ -328,7 +329,8 @@ void mem_disk_rot_row(MemDisk *disk, const char *key) {
   find_row(disk, key)->bad = TRUE;
 }
 
-/* What is read of a chunk that rotted; no data of a value is these very bytes in memory. */
+/* Returns the static marker that replaces the data of a corrupted chunk. It is recognised by its
+ * address, so it cannot be confused with real data. */
 static GBytes *rotten(void) {
   static GBytes *bytes;
   if (bytes == NULL)
@@ -342,7 +344,7 @@ void mem_disk_rot_chunk(MemDisk *disk, const QfsChunk *id) {
   chunk->data = g_bytes_ref(rotten());
 }
 
-/* The same of a chunk that was put as lost (replica.h). */
+/* Like the marker for corrupt data, the marker for a lost chunk is recognised by its address. */
 GBytes *mem_chunk_lost(void) {
   static GBytes *bytes;
   if (bytes == NULL)

@@ -1,14 +1,16 @@
-/* mem_disk.h - what one node has on its disk, in memory: the rows behind mem_replica.c.
+/* mem_disk.h - the in-memory disk of one node, on which mem_replica.c stores its rows.
  *
- * Owns: the rows (records, chunks, intents, metadata) in the orders that a replica is asked for,
- * the open transaction, and the history back to the last durable commit. Leaves to others: the
- * rules of a replica (mem_replica.c) and every fault but the loss of power (disk.h).
+ * The disk owns the records, chunks, intents and metadata, indexed in the orders in which a
+ * replica is scanned. It also owns the open transaction and the undo log back to the last
+ * durable commit. mem_replica.c implements the replica's rules, and disk.h injects the faults.
  *
- * Invariants
- *  M1. Every change of a row goes through mem_disk_set_* and leaves an undo entry, so that both a
- *      rollback and a power loss are: undo entries, newest first.
- *  M2. What a power loss leaves is the state after some commit that is not older than the last
- *      durable one.
+ * Invariants:
+ *  M1. Every change of a row goes through one of the mem_disk_set functions and leaves an undo
+ *      entry. A rollback and a power failure both apply undo entries, newest first.
+ *  M2. A power failure leaves the state after some commit that is not older than the last
+ *      durable commit.
+ *
+ * A disk is used on one thread. Its functions report no errors, and misuse fails an assertion.
  */
 #pragma once
 
@@ -16,7 +18,7 @@
 
 typedef struct {
   QfsRecord *record;
-  gboolean bad; /* can't be read: it rotted */
+  gboolean bad; /* TRUE if the row is corrupt and cannot be read. */
 } MemRow;
 
 typedef struct {
@@ -26,61 +28,72 @@ typedef struct {
 
 typedef struct {
   QfsNodeMeta meta;
-  GHashTable *row_of; /* key -> MemRow; looked up, never walked */
-  GTree *rows;        /* the same by (directory, name) */
-  guint tombstones;   /* of them */
+  GHashTable *row_of; /* Maps keys to MemRow. Never iterated, to keep runs deterministic. */
+  GTree *rows;        /* All MemRow values, sorted by directory and name. */
+  guint tombstones;   /* Number of rows that are tombstones. */
   guint64 value_bytes;
-  GTree *rows_by_seq; /* the same by (seq, key) */
-  GTree *chunks;      /* QfsChunk by (object, index, version) */
+  GTree *rows_by_seq; /* All MemRow values, sorted by sequence number and key. */
+  GTree *chunks;      /* All QfsChunk rows, sorted by object, index and version. */
   GTree *chunks_by_seq;
-  GTree *intents;     /* MemIntent by id */
-  GPtrArray *undo;    /* of the open transaction; NULL: none is open */
-  GPtrArray *commits; /* undo arrays of the commits since the last durable one, oldest first */
-  GPtrArray *older;   /* those between the copy that was kept and `commits`; NULL: none was kept */
-  guint64 free_bytes; /* what is said of the file system; nothing that is stored changes it */
-  gboolean open;      /* a writer has it */
+  GTree *intents;     /* All MemIntent values, sorted by id. */
+  GPtrArray *undo;    /* Undo entries of the open transaction, or NULL if none is open. */
+  GPtrArray *commits; /* Undo arrays of the commits since the last durable one, oldest first. */
+  /* Undo arrays of the durable commits since mem_disk_keep_copy, or NULL if no copy was saved. */
+  GPtrArray *older;
+  guint64 free_bytes; /* Free space that the disk reports. Storing data does not change it. */
+  gboolean open;      /* TRUE while a writer has the disk open. */
 } MemDisk;
 
 MemDisk *mem_disk_new(guint32 node);
 void mem_disk_free(MemDisk *disk);
 
 void mem_disk_begin(MemDisk *disk);
+/* Commits the open transaction. If `durable` is TRUE, all commits so far survive a power
+ * failure. */
 void mem_disk_commit(MemDisk *disk, gboolean durable);
-void mem_disk_rollback(MemDisk *disk); /* no transaction: does nothing */
+void mem_disk_rollback(MemDisk *disk); /* Rolls back the open transaction, if there is one. */
 
-/* Keeps the oldest `keep` of the commits that are not durable. */
+/* Simulates a power failure that preserves only the oldest `keep` of the commits that are not
+ * yet durable. */
 void mem_disk_lose_power(MemDisk *disk, guint keep);
+/* Returns the number of commits that are not yet durable. */
 guint mem_disk_volatile_commits(const MemDisk *disk);
 
-/* A copy of all there is, to go back to later. FALSE: something is not durable, and the copy is the
- * one before. */
+/* Saves the current state for mem_disk_restore_copy. Returns FALSE and keeps the previously
+ * saved state if some commit is not yet durable. */
 gboolean mem_disk_keep_copy(MemDisk *disk);
-gboolean mem_disk_restore_copy(MemDisk *disk); /* FALSE: there is none */
-/* Leaves a new disk. */
+/* Reverts the disk to the saved state. Returns FALSE if no state was saved. */
+gboolean mem_disk_restore_copy(MemDisk *disk);
+/* Erases all contents, as if the disk had been replaced. */
 void mem_disk_erase(MemDisk *disk);
 
-/* The row, which is there, can't be read any more. */
+/* Marks the existing row of `key` as corrupt, so that reading it fails. */
 void mem_disk_rot_row(MemDisk *disk, const char *key);
 
-/* The same of a chunk row: its data is not what its checksum says. */
+/* Corrupts an existing chunk row, so that its data no longer matches its checksum. */
 void mem_disk_rot_chunk(MemDisk *disk, const QfsChunk *id);
+/* Returns TRUE if the chunk row is corrupt or is a placeholder for a lost chunk. */
 gboolean mem_chunk_is_bad(const QfsChunk *chunk);
-GBytes *mem_chunk_lost(void); /* the data of a chunk that was put as lost */
+/* Returns the static marker that stands in for the data of a lost chunk. */
+GBytes *mem_chunk_lost(void);
 
-/* Lookups; owned by the disk, NULL: no such row. */
+/* These lookups return a row that the disk owns, or NULL if there is no such row. */
 const MemRow *mem_disk_row(const MemDisk *disk, const char *key);
 const MemIntent *mem_disk_intent(const MemDisk *disk, guint64 id);
-/* The row's record as it would be after a power loss that takes all it can. */
+/* Returns the record that `key` would have after the loss of all commits that are not yet
+ * durable, or NULL. */
 const QfsRecord *mem_disk_durable_record(const MemDisk *disk, const char *key);
 
-/* Changes, within a transaction. `record` NULL, `records` NULL: the row goes. */
+/* These functions change rows within the open transaction. Passing NULL for `record` or
+ * `records` removes the row. */
 void mem_disk_set_row(MemDisk *disk, const char *key, const QfsRecord *record);
 void mem_disk_set_chunk(MemDisk *disk, const QfsChunk *chunk);
 void mem_disk_unset_chunk(MemDisk *disk, const QfsChunk *chunk);
 void mem_disk_set_intent(MemDisk *disk, guint64 id, GPtrArray *records);
 void mem_disk_set_meta(MemDisk *disk, const QfsNodeMeta *meta);
 
-/* Nodes of the trees for scans: the first one greater than the probe. Key NULL: greater than every
- * key of that sequence number, and from the first row on when that is 0. */
+/* These functions return the first tree node after the given position, for scans. In
+ * mem_disk_rows_after_seq, a NULL key skips all rows with sequence number `seq`, except that the
+ * scan starts at the first row if `seq` is 0. */
 GTreeNode *mem_disk_rows_after(const MemDisk *disk, const char *key);
 GTreeNode *mem_disk_rows_after_seq(const MemDisk *disk, guint64 seq, const char *key);

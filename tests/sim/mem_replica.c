@@ -1,9 +1,9 @@
-/* mem_replica.c - see mem_replica.h. */
+/* mem_replica.c - implements the replica operations on an in-memory disk. */
 #include "mem_replica.h"
 
 #include <string.h>
 
-/* What one scan returns at most, about, in bytes. */
+/* Approximate maximum number of bytes that one scan returns. */
 #define SCAN_BYTES (1024 * 1024)
 
 typedef struct {
@@ -23,7 +23,7 @@ static MemDisk *writable(QfsReplica *self) {
   return disk;
 }
 
-/* FALSE: the row rotted. */
+/* Returns FALSE, sets `error` and remembers the row's key if the row is corrupt. */
 static gboolean is_readable(QfsReplica *self, const MemRow *row, GError **error) {
   MemReplica *replica = (MemReplica *)self;
   if (row == NULL || !row->bad)
@@ -177,7 +177,8 @@ static gboolean is_in(const char *key, const char *dir) {
   return dir_len == strlen(dir) && memcmp(key, dir, dir_len) == 0;
 }
 
-/* The record as listings return it: a long tail is of no use there. */
+/* Returns the record as a listing reports it, which is without inline data unless the record is
+ * a link. */
 static QfsRecord *listed(const QfsRecord *record) {
   if (record->kind == QFS_KIND_SYMLINK || record->kind == QFS_KIND_LINK ||
       g_bytes_get_size(record->tail) == 0)
@@ -222,7 +223,7 @@ static gboolean mem_numbered(QfsReplica *self, guint64 number, GPtrArray *out, G
   return TRUE;
 }
 
-/* ---- bad rows ---- */
+/* ---- Finding and repairing corrupt rows ---- */
 
 static gboolean mem_record_walk(QfsReplica *self, const char *after_key, const char *until_key,
                                 gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
@@ -466,7 +467,7 @@ static gboolean mem_object_records(QfsReplica *self, QfsObjectId object, GPtrArr
   return TRUE;
 }
 
-/* ---- intents and the rest ---- */
+/* ---- Intents and other operations ---- */
 
 static gboolean mem_intent_put(QfsReplica *self, guint64 id, GPtrArray *records, GError **error) {
   mem_disk_set_intent(writable(self), id, records);

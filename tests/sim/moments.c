@@ -1,4 +1,4 @@
-/* moments.c - see moments.h. */
+/* moments.c - arms and fires the faults that are triggered by a message or an acknowledgement. */
 #include "moments.h"
 
 #include "faults.h"
@@ -21,7 +21,7 @@ void sim_moments_set(Sim *sim, SimMoment moment) {
   sim->awaited[moment] = (SimAwaited){.types = at_ack ? 0 : draw_type(sim), .left = left};
 }
 
-/* TRUE: this is the moment. */
+/* Counts an event against an armed trigger, and returns TRUE if the trigger fires now. */
 static gboolean has_come(Sim *sim, SimMoment moment, guint types) {
   SimAwaited *awaited = &sim->awaited[moment];
   if (awaited->left == 0 || !sim_faults_are_active(sim) ||
@@ -42,7 +42,8 @@ void sim_moments_handled(Sim *sim, guint node, guint types) {
   if (has_come(sim, SIM_MOMENT_KILL_AND_AWAY, types))
     sim_after(sim, 0, on_end, GUINT_TO_POINTER(node));
   if (has_come(sim, SIM_MOMENT_CRASH, types) && sim_faults_holds(sim, node))
-    sim->disk[node].crashed = TRUE; /* found by whoever let it work */
+    /* The caller in env_sim.c sees this flag and ends the node's process. */
+    sim->disk[node].crashed = TRUE;
   if (!sim->disk[node].crashed && has_come(sim, SIM_MOMENT_KEEP_COPY, types))
     sim_faults_keep_copy(sim, node);
 }

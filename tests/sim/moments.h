@@ -1,29 +1,37 @@
-/* moments.h - faults that wait for their moment: a chosen message at a node, an acknowledgement.
+/* moments.h - faults that are triggered by a chosen message or acknowledgement.
  *
- * Owns: what is waited for. Random times hit the few microseconds between two steps of a protocol
- * rarely; these hit them always. Leaves to others: when one is set (faults.c), and what ends then.
+ * A fault at a random time rarely hits the few microseconds between two protocol steps, whereas
+ * a triggered fault always does. This module tracks the armed triggers, at most one of each
+ * kind. faults.c decides when to arm them, and the functions of faults.h carry out the faults.
+ * Triggers fire only while faults are active. All functions run on the simulator's only thread
+ * and cannot fail.
  */
 #pragma once
 
 #include "sim.h"
 
 typedef enum {
-  SIM_MOMENT_CRASH,         /* a broken node, when it has handled the message */
-  SIM_MOMENT_KILL,          /* the daemon, when a node has */
-  SIM_MOMENT_KILL_AND_AWAY, /* and that node is not there at the next start */
-  SIM_MOMENT_KILL_AT_ACK,   /* the daemon, when a change was acknowledged */
-  SIM_MOMENT_LATE_COPY,     /* the message arrives once more, long after */
-  /* the node's files as they are when it has handled the message come back later */
+  SIM_MOMENT_CRASH, /* Crashes a node with a current fault after it handles the message. */
+  SIM_MOMENT_KILL,  /* Kills the daemon after a node handles the message. */
+  /* Kills the daemon after a node handles the message, and makes that node unavailable at the
+   * restart. */
+  SIM_MOMENT_KILL_AND_AWAY,
+  SIM_MOMENT_KILL_AT_ACK, /* Kills the daemon after a change is acknowledged. */
+  SIM_MOMENT_LATE_COPY,   /* Delivers a duplicate of the message much later. */
+  /* Saves the node's files after it handles the message, and restores them later. */
   SIM_MOMENT_KEEP_COPY,
   SIM_MOMENTS,
 } SimMoment;
 
-/* Waits for one of the next few messages of a kind that is drawn, or for one of the next
- * acknowledgements. Replaces what was waited for before. */
+/* Arms a trigger for one of the next few messages of a random type, or for one of the next few
+ * acknowledgements. Replaces an armed trigger of the same kind. */
 void sim_moments_set(Sim *sim, SimMoment moment);
 
-/* A node has handled messages of these types (as bits). */
+/* Fires any triggers that are due after a node has handled a batch. `types` is the bit mask of
+ * the message types in the batch. */
 void sim_moments_handled(Sim *sim, guint node, guint types);
+/* Fires the acknowledgement trigger if it is due. Called whenever a change is acknowledged. */
 void sim_moments_acknowledged(Sim *sim);
-/* When another copy of this message, sent now, is to arrive; 0: never. */
+/* Returns the delay in microseconds after which a duplicate of this message is to arrive, or 0
+ * if the message is not to be duplicated. */
 gint64 sim_moments_copy_us(Sim *sim, const QfsMessage *message);

@@ -1,4 +1,5 @@
-/* past.c - see past.h. */
+/* past.c - implements the client that creates, reads and deletes snapshots, and checks their
+ * contents. */
 #include "past.h"
 
 #include "ask.h"
@@ -13,19 +14,22 @@
 typedef struct {
   guint64 position;
   gint64 taken_us;
-  guint n_ops;      /* that had begun by then */
-  SimFloor *floors; /* of every key, by then */
+  guint n_ops;      /* Number of operations that had begun when the snapshot was taken. */
+  SimFloor *floors; /* Newest known version of each key when the snapshot was taken. */
   guint n_keys;
-  GHashTable
-      *seen;  /* key -> what it was; directory and '/' -> its names. Looked up, never walked */
-  char *name; /* it was acknowledged as this snapshot, and nobody has asked for its end */
+  /* Results of earlier reads of this snapshot. Maps each key to a description of its version,
+   * and each directory followed by a slash to a checksum of its listing. Never iterated. */
+  GHashTable *seen;
+  /* The snapshot's name once its creation is acknowledged. It is NULL for an automatic snapshot,
+   * and once deletion has been requested. */
+  char *name;
 } Moment;
 
 struct SimPast {
   gboolean is_running;
-  GPtrArray *moments; /* Moment, by position */
+  GPtrArray *moments; /* All snapshots that the coordinator has taken, as Moment structs. */
   guint n_names;
-  /* The reading under way. */
+  /* State of the read that is in progress. */
   Moment *moment;
   GString *listed;
   GByteArray *bytes;
@@ -91,7 +95,8 @@ static void note_moment(Sim *sim, guint64 position) {
             QFS_SEQ_EPOCH(position), QFS_SEQ_COUNTER(position));
 }
 
-/* Only the time of taking comes from inside the coordinator. */
+/* This is the only access to the coordinator's internals, and it only detects when a snapshot is
+ * taken. */
 void sim_past_after_event(Sim *sim) {
   if (sim->past == NULL || sim->coordinator == NULL)
     return;
@@ -104,13 +109,14 @@ void sim_past_after_event(Sim *sim) {
   }
 }
 
-/* ---- what may be seen ---- */
+/* ---- Checking the contents of a snapshot ---- */
 
 #define MOMENT_FORMAT "moment %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT
 #define MOMENT_ARGUMENTS(moment)                                                                   \
   QFS_SEQ_EPOCH((moment)->position), QFS_SEQ_COUNTER((moment)->position)
 
-/* Takes `text` over. */
+/* Checks that `text` equals the result of any earlier read of `what` in this snapshot. Takes
+ * ownership of `text`. */
 static void check_as_before(Sim *sim, Moment *moment, const char *what, char *text) {
   const char *before = g_hash_table_lookup(moment->seen, what);
   SIM_CHECK(sim, before == NULL || strcmp(before, text) == 0,
@@ -142,7 +148,8 @@ static gboolean may_be_absent(const Moment *moment, const SimKey *key) {
   return !qfs_record_exists(floor->record);
 }
 
-/* `data` NULL: it was not read. */
+/* Checks the version of `key` that a snapshot returned. `record` is NULL if the key was absent,
+ * and `data` is NULL if the bytes were not read. */
 static void check_version(Sim *sim, Moment *moment, SimKey *key, QfsRecord *record, GBytes *data) {
   const SimFloor *floor = floor_of(moment, key);
   check_as_before(sim, moment, key->name, describe(record));
@@ -168,7 +175,8 @@ static void check_version(Sim *sim, Moment *moment, SimKey *key, QfsRecord *reco
     sim_check_content(sim, &reading, record, data);
 }
 
-/* Does the reading go on? A moment may end, unless it is a snapshot. */
+/* Returns TRUE if a read of a snapshot produced a result that can be checked. An automatic
+ * snapshot may expire during the read, but a named snapshot must not disappear. */
 static gboolean is_answered(Sim *sim, const Moment *moment, const QfsRequest *request) {
   SIM_CHECK(sim, request->status != QFS_STALE || moment->name == NULL || sim->loss_accepted,
             "snapshot %s, " MOMENT_FORMAT ", is gone", moment->name, MOMENT_ARGUMENTS(moment));
@@ -213,7 +221,8 @@ static QfsRequest *read_request(const Moment *moment, QfsRecord *record, guint64
   return request;
 }
 
-/* `before` NULL: the first page. */
+/* Returns the request for the listing page that follows `before`, or for the first page if
+ * `before` is NULL. */
 static QfsRequest *page_request(Sim *sim, const Moment *moment, const char *dir,
                                 const QfsRequest *before) {
   QfsRequest *request = request_at(moment, QFS_REQUEST_LIST, dir);
@@ -228,7 +237,8 @@ static QfsRequest *page_request(Sim *sim, const Moment *moment, const char *dir,
   return request;
 }
 
-/* What follows the answer to a request at a moment; NULL: the reading is over. */
+/* Checks the answer to a read of a snapshot. Returns the next request of that read, or NULL if
+ * the read is complete. */
 static QfsRequest *read_on(Sim *sim, Moment *moment, const QfsRequest *request) {
   SimPast *past = sim->past;
   if (!is_answered(sim, moment, request))
@@ -276,7 +286,7 @@ static const char *directory_of(const SimKey *key, char **to_free) {
   return *to_free = qfs_dir_text(qfs_key_dir(key->name));
 }
 
-/* What the client does, knowing the moments. */
+/* Chooses the client's next request at random, given the list of existing snapshots. */
 static QfsRequest *choose(Sim *sim, const GArray *moments) {
   SimPast *past = sim->past;
   const guint roll = sim_random_below(&sim->random, 100);
@@ -366,7 +376,7 @@ void sim_past_stop(Sim *sim) {
     sim->past->is_running = FALSE;
 }
 
-/* ---- at rest ---- */
+/* ---- Checks of an idle store ---- */
 
 static GArray *ask_moments(Sim *sim, const char *when) {
   QfsRequest *request = sim_ask(sim, moments_request(QFS_MOMENTS_LIST, NULL));
@@ -392,7 +402,8 @@ static void read_to_end(Sim *sim, Moment *moment, QfsRequest *request) {
   }
 }
 
-/* T9: a file and its names change in one transaction. */
+/* Checks that each file's link count in the snapshot equals its number of names, because both
+ * change in one transaction. */
 static void check_links(Sim *sim, const Moment *moment) {
   g_autoptr(GPtrArray) keys = sim_linked_keys(sim), files = qfs_records_new();
   for (guint i = 0; i < keys->len; i++) {

@@ -1,21 +1,28 @@
-/* past.h - with --past: the store keeps moments, and a client reads them while all else goes on.
+/* past.h - a client that reads snapshots concurrently with the other workloads and the faults.
  *
- * When the coordinator takes a moment, the history says what each key may be at it: not older than
- * what a client knew of by then, and made by no operation that began later. Every reading of one
- * moment must also agree with every other, by GET and by LIST, whatever failed in between.
+ * The option --past enables snapshots and this client. When the coordinator takes a snapshot,
+ * the recorded operations limit the version that each key may have in it. That version must not
+ * be older than any version that a client knew at the time, and must not come from an operation
+ * that began later. All gets and listings of one snapshot must also agree with each other,
+ * whatever fails in between.
  *
- * All functions accept a world without a past.
+ * The functions do nothing in a run without --past. They run on the simulator's only thread, and
+ * a failed check ends the run.
  */
 #pragma once
 
 #include "sim.h"
 
-SimPast *sim_past_new(Sim *sim); /* NULL without --past; sets the store's options */
+/* Enables snapshots in the store's configuration and returns the client. Returns NULL in a run
+ * without --past. */
+SimPast *sim_past_new(Sim *sim);
 void sim_past_free(SimPast *past);
+/* Records any snapshots that the coordinator has just taken. Must be called after every event. */
 void sim_past_after_event(Sim *sim);
 void sim_past_start(Sim *sim);
 void sim_past_stop(Sim *sim);
-/* At rest: each snapshot is there, and all of each moment can be read. */
+/* Checks that every named snapshot exists, and reads all keys of the named snapshots and of a
+ * few automatic ones. The store must be idle. */
 void sim_past_check(Sim *sim, const char *when);
-/* Ends all moments, and checks that no past version is left. */
+/* Deletes all snapshots and checks that no historical version remains. */
 void sim_past_end(Sim *sim);

@@ -1,7 +1,7 @@
-/* queue.c - see queue.h. */
+/* queue.c - implements the event queue as a 4-ary heap. */
 #include "queue.h"
 
-/* Children of one event: flat heaps move fewer events. */
+/* Number of children of each heap node. A flatter heap moves fewer events per operation. */
 #define ARITY 4
 
 static gboolean earlier(const SimEvent *a, const SimEvent *b) {

@@ -1,9 +1,9 @@
-/* queue.h - what is going to happen: events ordered by virtual time, then by the order of
- * scheduling.
+/* queue.h - the queue of future events, ordered by virtual time and then by insertion.
  *
- * Owns: the events until they are popped or dropped. A binary heap; no allocation per event.
- * `run` binds an event to one life of the daemon (0: to none): whoever pops it drops it when that
- * life is over.
+ * The queue is a heap that needs no allocation per event. It owns each event until the event is
+ * popped or the queue is cleared. If an event's `run` is not 0, the event belongs to that run of
+ * the daemon, and the caller that pops it must drop it if that run has ended. A queue is used on
+ * one thread, and its functions cannot fail.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ typedef struct {
   guint run;
   SimEventFn fn;
   gpointer data;
-  GDestroyNotify drop; /* frees data of an event that never happens; may be NULL */
+  GDestroyNotify drop; /* Frees `data` if the event is discarded. May be NULL. */
 } SimEvent;
 
 typedef struct {
@@ -27,7 +27,10 @@ typedef struct {
   guint64 next_order;
 } SimQueue;
 
-void sim_queue_push(SimQueue *queue, const SimEvent *event);  /* sets `order` */
-gboolean sim_queue_pop(SimQueue *queue, SimEvent *out_event); /* FALSE: empty */
-gint64 sim_queue_next_us(const SimQueue *queue);              /* G_MAXINT64: empty */
-void sim_queue_clear(SimQueue *queue);                        /* drops everything */
+/* Adds a copy of the event to the queue and assigns the copy's `order`. */
+void sim_queue_push(SimQueue *queue, const SimEvent *event);
+/* Moves the earliest event to `out_event`. Returns FALSE if the queue is empty. */
+gboolean sim_queue_pop(SimQueue *queue, SimEvent *out_event);
+/* Returns the time of the earliest event, or G_MAXINT64 if the queue is empty. */
+gint64 sim_queue_next_us(const SimQueue *queue);
+void sim_queue_clear(SimQueue *queue); /* Discards all events and frees the queue's memory. */

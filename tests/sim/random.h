@@ -1,8 +1,9 @@
-/* random.h - the one generator that every decision of a simulated run comes from.
+/* random.h - the pseudo-random generator behind every random decision of a simulated run.
  *
- * SplitMix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number generators", 2014): a
- * counter and a finaliser, so a seed of any quality will do. Integers only: the same draws on every
- * machine.
+ * The algorithm is SplitMix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number
+ * generators", 2014). It hashes a counter, so any seed is suitable. It uses only integers, so it
+ * produces the same numbers on every machine. A generator is not thread-safe, and its functions
+ * cannot fail.
  */
 #pragma once
 
@@ -23,12 +24,12 @@ static inline guint64 sim_random_u64(SimRandom *random) {
   return sim_mix(random->state);
 }
 
-/* 0 .. n-1; n > 0. */
+/* Returns a random number from 0 to n - 1. `n` must be positive. */
 static inline guint sim_random_below(SimRandom *random, guint n) {
   return (guint)(sim_random_u64(random) % n);
 }
 
-/* low .. high, both included. */
+/* Returns a random number from `low` to `high` inclusive. */
 static inline gint64 sim_random_range(SimRandom *random, gint64 low, gint64 high) {
   return low + (gint64)(sim_random_u64(random) % (guint64)(high - low + 1));
 }
@@ -37,8 +38,8 @@ static inline gboolean sim_random_percent(SimRandom *random, guint percent) {
   return sim_random_below(random, 100) < percent;
 }
 
-/* low .. high with every power of two as likely as the next: mostly small, sometimes large. low >
- * 0. */
+/* Returns a random number from `low` to `high` with a roughly logarithmic distribution, so that
+ * most results are small and a few are large. `low` must be positive. */
 static inline gint64 sim_random_spread(SimRandom *random, gint64 low, gint64 high) {
   guint doublings = 0;
   while ((low << (doublings + 1)) <= high)

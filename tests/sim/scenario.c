@@ -1,10 +1,15 @@
-/* scenario.c - the course of one seed, and the event loop.
+/* scenario.c - contains the event loop and the phases of one simulated run.
  *
- *   create -> clients and faults -> heal -> all is quiet: owners agree -> as many nodes fail as may
- * fail at once, or one after another: everything still reads and writes -> heal, quiet, agree ->
- * every key changes
- *   -> quiet, agree -> restart, perhaps without nodes that were lost meanwhile -> the same ->
- *   tombstones go, and an old copy comes back -> every history has a linear order
+ * A run has these phases. After each phase with faults, the store must become idle and the
+ * replicas of each key must agree.
+ *  1. The store is created, and clients run while random faults are injected.
+ *  2. In some runs, rows are changed silently and a scrub must repair them.
+ *  3. As many nodes fail as the store tolerates, at once or in turn. All keys must remain
+ *     readable and writable.
+ *  4. Every key is changed, and the daemon is restarted. In some runs it is restarted again
+ *     without some nodes.
+ *  5. Tombstones are collected. In some runs an old copy or an evicted node then returns.
+ *  6. The recorded operations are checked for linearizability.
  */
 #include "check.h"
 #include "cluster/replicas/protocol/placement.h"
@@ -17,11 +22,11 @@
 #include <string.h>
 #include <unistd.h>
 
-/* After faults ended, all must be settled and handed back within this. */
+/* Time within which the store must become healthy and idle after the faults have ended. */
 #define QUIET_TIMEOUT_US (120 * (gint64)SIM_SECOND)
-/* After nodes failed at once, the others have taken over by then. */
+/* Time within which the remaining nodes must take over from failed nodes. */
 #define TAKE_OVER_US (8 * SIM_SECOND)
-/* Events of one run; more means that something goes round in circles. */
+/* Maximum number of events in one run. More events indicate a livelock. */
 #define EVENTS_MAX 5000000
 
 /* ---- the event loop ---- */
@@ -91,7 +96,7 @@ void sim_run_for(Sim *sim, gint64 time_us) {
   sim_run_until(sim, never, time_us);
 }
 
-/* ---- the world ---- */
+/* ---- Creating the simulation ---- */
 
 static void draw_size(Sim *sim) {
   static const struct {
@@ -137,7 +142,8 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
                                        .timeout_ms = 2000,
                                        .tombstone_grace_s = 86400,
                                        .tombstone_gc_period_s = 60};
-  if (sim_random_percent(&sim->random, 70)) { /* deleted keys are forgotten soon */
+  /* Most runs collect tombstones after a few seconds. */
+  if (sim_random_percent(&sim->random, 70)) {
     sim->config.tombstone_grace_s = sim_random_below(&sim->random, 3);
     sim->config.tombstone_gc_period_s = 1 + sim_random_below(&sim->random, 4);
   }
@@ -221,8 +227,9 @@ static gboolean no_intents(Sim *sim) {
   return sim_intents_left(sim, &node) == 0;
 }
 
-/* A batch that is over leaves no intent, or a later start would roll it forward once more. Removing
- * them is not waited for where the coordinator says that it is quiet. */
+/* Waits until no node has an intent. A finished transaction must leave none, or a later start
+ * would apply it again. The coordinator reports that it is idle without waiting for their
+ * removal. */
 static void wait_for_intents(Sim *sim) {
   guint node = 0;
   if (sim_run_until(sim, no_intents, 5 * SIM_SECOND))
@@ -231,7 +238,7 @@ static void wait_for_intents(Sim *sim) {
   sim_fail(sim, "node %u still has %u intents of batches that are over", node, n);
 }
 
-/* How many members the in-sync set of the newest view has. */
+/* Returns the number of in-sync nodes in the newest view that any node has stored. */
 static guint in_sync_size(Sim *sim) {
   g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
   QfsView newest = {.epoch = 0};
@@ -241,9 +248,10 @@ static guint in_sync_size(Sim *sim) {
   return qfs_set_size(newest.in_sync);
 }
 
-/* Beyond what must be survived lost disks may have had the only copies that were left: the store
- * then waits for good (promise 7), and tells for which nodes: each of them did lose something, or
- * never had anything yet, and so did W or more, or all in-sync nodes. */
+/* Returns TRUE if the store is entitled to wait indefinitely for lost nodes, which may have had
+ * the only copies of some keys. This requires a run with --unlimited. Every node that the store
+ * waits for must have lost data or never had any. The same must be true of at least W nodes, or
+ * of as many nodes as are in sync. */
 static gboolean may_wait_for_good(Sim *sim) {
   QfsNodeSet nodes = sim->coordinator != NULL ? qfs_coordinator_waits_for(sim->coordinator) : 0;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
@@ -269,8 +277,8 @@ static void end_run(Sim *sim) {
   sim->result->finished = TRUE;
 }
 
-/* Promise 7: the operator accepts the loss, of the nodes that the store names; then it goes on,
- * with what is left. */
+/* Acts as an operator who accepts the data loss and evicts the nodes that the store waits for.
+ * The store must then recover with the remaining data. */
 static void accept_loss(Sim *sim) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   sim->loss_accepted = TRUE;
@@ -288,13 +296,15 @@ static void accept_loss(Sim *sim) {
   wait_for_intents(sim);
 }
 
-/* All settled, all in sync, owners agree. FALSE: it waits for good, and that is right. */
+/* Waits until all nodes are in sync and all writes are durable, and then checks that the
+ * replicas agree. Returns FALSE if the store legitimately waits indefinitely for lost nodes. */
 static gboolean come_to_rest(Sim *sim, const char *when) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
   gint64 scrub_us = sim->now_us;
-  /* A node that was needed stays in sync while it is cut off, and has yet to be heard again. */
+  /* The quorum is tested separately, because an indispensable node stays in sync while it is
+   * partitioned and may not have responded again yet. */
   while (!sim_all_is_well(sim) || !sim_has_quorum(sim) || sim_faults_rows_are_bad(sim)) {
-    /* Where everything is read from time to time, no command is needed. */
+    /* Request a scrub to find corrupt rows, unless the store scrubs periodically by itself. */
     if (sim->config.scrub_period_s == 0 && sim->now_us >= scrub_us &&
         sim_faults_rows_are_bad(sim)) {
       sim_daemon_scrub(sim);
@@ -317,7 +327,8 @@ static gboolean come_to_rest(Sim *sim, const char *when) {
   return TRUE;
 }
 
-/* By command all tombstones go, whatever their age, and all chunk rows that no record has. */
+/* Requests garbage collection, and checks that it removes all tombstones regardless of their age
+ * and all chunk rows that no record needs. */
 static void collect_tombstones(Sim *sim) {
   sim_daemon_collect(sim);
   sim_run_for(sim, 12 * SIM_SECOND);
@@ -344,8 +355,8 @@ static void read_everything(Sim *sim, const char *when) {
   }
 }
 
-/* Promise 6: what a replica had before the deletes does not come back, though the deletes are
- * forgotten. */
+/* Checks that restoring an old copy of a node does not resurrect deleted keys whose tombstones
+ * have been collected. */
 static void restore_after_collecting(Sim *sim) {
   guint number = 1 + sim_random_below(&sim->random, sim->nodes_n);
   sim_disk_keep_copy(&sim->disk[number]);
@@ -361,8 +372,8 @@ static gboolean others_are_well(Sim *sim) {
   return sim_all_is_well_but_held(sim);
 }
 
-/* Promise 6: deletes are forgotten without a node that was given up, and what it had does not come
- * back with it. */
+/* Collects tombstones while one node is evicted, and checks that the node's return does not
+ * resurrect the deleted keys. */
 static void evict_before_collecting(Sim *sim) {
   sim_faults_evict_one(sim);
   sim_run_for(sim, TAKE_OVER_US);
@@ -386,13 +397,14 @@ static void change_everything(Sim *sim, const char *when) {
   }
 }
 
-/* Promise 5: what no number explains is found by comparing all holders, and mended; before that a
- * lost chunk row is nothing that a reader or a writer sees. */
+/* Changes rows silently, and checks that a scrub finds and repairs them by comparing the
+ * replicas. A lost chunk row must not affect readers or writers even before the scrub. */
 static void plant_and_scrub(Sim *sim) {
   if (sim_random_percent(&sim->random, 50))
     return;
   sim_faults_lose_chunks(sim);
-  if (sim_random_percent(&sim->random, 50)) { /* before anybody looks for them */
+  /* Use the keys before a requested scrub can find the lost rows. */
+  if (sim_random_percent(&sim->random, 50)) {
     read_everything(sim, "with lost chunk rows");
     if (sim_random_percent(&sim->random, 50))
       change_everything(sim, "with lost chunk rows");
@@ -404,20 +416,22 @@ static void plant_and_scrub(Sim *sim) {
   if (sim->config.scrub_period_s == 0)
     sim_daemon_scrub(sim);
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
-  while (sim_daemon_scrubs(sim) < runs + 2) { /* one may have passed the place before */
+  /* Wait for two scrubs, because a running scrub may already have passed the changed rows. */
+  while (sim_daemon_scrubs(sim) < runs + 2) {
     SIM_CHECK(sim, sim->now_us < deadline_us, "no scrub comes to its end");
     sim_run_for(sim, 20 * SIM_MS);
     if (sim->config.scrub_period_s == 0 && sim_daemon_scrubs(sim) == runs + 1)
       break;
   }
   for (guint i = 1; i <= sim->nodes_n; i++)
-    g_hash_table_remove_all(sim->disk[i].planted); /* from here on they count as mended */
+    /* From now on, the checks treat the planted rows as repaired. */
+    g_hash_table_remove_all(sim->disk[i].planted);
   come_to_rest(sim, "rows were changed silently");
 }
 
 static void clients_and_faults(Sim *sim) {
-  /* SQLite takes twenty times as long: such seeds are shorter, and there are more of them for
-   * that. */
+  /* Runs on SQLite are about twenty times slower. They get fewer operations, so that more such
+   * seeds can be run. */
   guint operations = sim->sqlite ? 60 + sim_random_below(&sim->random, 80)
                                  : 220 + sim_random_below(&sim->random, 160);
   gint64 begin_us = sim->now_us;
@@ -436,7 +450,8 @@ static void clients_and_faults(Sim *sim) {
   sim_faults_stop(sim);
 }
 
-/* Promise 3: past what it must survive it may refuse, and answers nothing that is not right. */
+/* Makes more nodes fail than the store must tolerate. The store may then refuse requests, but
+ * must not return wrong answers. */
 static void fail_one_more(Sim *sim) {
   if (sim_random_percent(&sim->random, 50))
     return;
@@ -451,7 +466,8 @@ static void fail_one_more(Sim *sim) {
   }
 }
 
-/* Promise 7: of settled data, so many nodes may fail at once, and every key reads and writes. */
+/* Checks that every key stays readable and writable when the tolerated number of nodes fails at
+ * once and all data is durable. */
 static void fail_at_once(Sim *sim) {
   guint n = sim_faults_survivable(sim);
   if (n == 0)
@@ -459,7 +475,8 @@ static void fail_at_once(Sim *sim) {
   sim_faults_break(sim, n);
   sim_run_for(sim, TAKE_OVER_US);
   read_everything(sim, "with nodes down");
-  if (sim_random_percent(&sim->random, 70)) { /* else what follows finds old rows at stand-ins */
+  /* Sometimes skip the writes, so that the next step meets stand-ins with outdated rows. */
+  if (sim_random_percent(&sim->random, 70)) {
     change_everything(sim, "with nodes down");
     read_everything(sim, "with nodes down, after changes");
   }
@@ -468,7 +485,8 @@ static void fail_at_once(Sim *sim) {
   come_to_rest(sim, "nodes were down");
 }
 
-/* Promise 7: and so may any minority, one after another with settling in between. */
+/* Checks that every key stays readable and writable when a minority of the nodes fails one by
+ * one, with time to make the data durable in between. */
 static void fail_in_turn(Sim *sim) {
   guint n = sim->replicas_k > 1 ? (sim->nodes_n - 1) / 2 : 0;
   if (n == 0)
@@ -491,7 +509,8 @@ static void fail_in_turn(Sim *sim) {
   come_to_rest(sim, "nodes were down one after another");
 }
 
-/* Promise 7: and they may fail while the daemon is not there, however it ended. */
+/* Checks that every key stays readable and writable when nodes are lost while the daemon is
+ * stopped, regardless of how the daemon ended. */
 static void fail_while_away(Sim *sim) {
   if (sim_faults_survivable(sim) == 0)
     return;

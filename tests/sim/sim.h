@@ -1,23 +1,28 @@
-/* sim.h - one simulated world: a store, its nodes, links, disks and clients, in virtual time.
+/* sim.h - the deterministic simulation of one store with its nodes, links, disks and clients.
  *
- * Owns: the event loop, and the struct that the parts share. Parts:
- *   env_sim.c                 QfsEnv: clocks, links between coordinator and nodes, direct reads
- *   daemon.c                  lives of the daemon and of node processes: start, kill -9, power
- *                             loss, crash of a node
- *   disk*.c, fault_replica.c  storage with faults
- *   mem_disk.c, mem_replica.c the storage model            sim_vfs.c    files under SQLite
- *   workload.c, client.c      clients                      content.c    what they write
- *   faults*.c, moments.c      what goes wrong, and when
- *   history.c                 what was asked and answered
- *   check*.c, linear.c        whether that was right
- *   scenario.c, walk.c        the course of one seed       main.c, jobs.c, story.c  many seeds
+ * This header declares the event loop, which runs in virtual time, and the state that the parts
+ * of the simulator share. The parts are:
  *
- * Invariants
- *  W1. Everything that happens is an event; nothing depends on real time, addresses or hash order,
- *      so a seed and the options decide every event.
- *  W2. State machines are entered from events only, never from their own effects (env.h E1).
+ *   env_sim.c                   QfsEnv: clocks, links to the nodes and direct reads
+ *   daemon.c                    starts, kills and crashes of the daemon and of nodes
+ *   disk*.c, fault_replica.c    storage with fault injection
+ *   mem_disk.c, mem_replica.c   the in-memory storage model
+ *   sim_vfs.c                   simulated files for SQLite
+ *   workload.c, client.c        the clients
+ *   content.c                   the data that clients write
+ *   faults*.c, moments.c        the choice and timing of faults
+ *   history.c                   the record of operations and their results
+ *   check*.c, linear.c          the checks of those results
+ *   scenario.c, walk.c          the phases of one seed, and the directory rename workload
+ *   main.c, jobs.c, story.c     running many seeds and reporting failures
  *
- * Threading: one thread.
+ * Invariants:
+ *  W1. Everything that happens is an event. Nothing depends on real time, memory addresses or
+ *      hash table order, so the seed and the options determine every event.
+ *  W2. The coordinator and the nodes are entered only from events, never from within their own
+ *      calls to the environment.
+ *
+ * The simulation has one thread. A failed check calls sim_fail, which ends the process.
  */
 #pragma once
 
@@ -28,7 +33,7 @@
 #include "random.h"
 #include "trace.h"
 
-/* Virtual time begins here, in wall milliseconds. */
+/* Wall clock time at the start of a simulation, in milliseconds since the Unix epoch. */
 #define SIM_WALL_START_MS G_GINT64_CONSTANT(1700000000000)
 #define SIM_MS 1000
 #define SIM_SECOND 1000000
@@ -39,16 +44,17 @@ typedef enum { SIM_STORAGE_AUTO, SIM_STORAGE_MEMORY, SIM_STORAGE_SQLITE } SimSto
 
 typedef struct {
   guint64 seed;
-  gboolean unlimited; /* faults beyond what the store must survive */
-  gboolean past;      /* the store keeps moments: past.h */
+  gboolean unlimited; /* TRUE to inject more faults than the store is required to survive. */
+  gboolean past;      /* TRUE to enable snapshots and the client that reads them. */
   SimStorage storage;
-  guint nodes, replicas; /* 0: drawn from the seed */
+  guint nodes, replicas; /* N and K. A value of 0 lets the seed choose. */
 } SimOptions;
 
-/* Lies in memory shared with the parent process; plain data. */
+/* The result and statistics of one seed. The struct is in memory shared with the parent process,
+ * so it must not contain pointers. */
 typedef struct {
   gboolean finished, failed;
-  gboolean waiting; /* unlimited: keys wait for a disk that was lost */
+  gboolean waiting; /* TRUE if a run with --unlimited ended with keys waiting for a lost disk. */
   char message[1024];
   guint nodes, replicas;
   gboolean sqlite;
@@ -56,35 +62,40 @@ typedef struct {
       trusted, prolonged;
   gint64 virtual_us;
   guint64 digest, lines;
-  guint linear_checked, linear_open;      /* histories decided, and given up at the bound */
-  guint64 duplicated;                     /* messages that arrived twice */
-  guint fault_count[SIM_FAULT_KINDS_MAX]; /* by kind: sim_fault_name */
+  /* Numbers of linearizability searches that finished and that reached the step limit. */
+  guint linear_checked, linear_open;
+  guint64 duplicated;                     /* Number of messages that were delivered twice. */
+  guint fault_count[SIM_FAULT_KINDS_MAX]; /* Number of faults of each kind (see sim_fault_name). */
 } SimResult;
 
 typedef struct {
   guint loss_percent, duplicate_percent;
-  gint64 delay_us; /* on top of the usual latency */
+  gint64 delay_us; /* Delay in addition to the usual latency. */
   gboolean cut;
-  gint64 last_us; /* arrival of the latest message: links keep order unless told otherwise */
+  /* Arrival time of the latest message, which later messages do not overtake unless the run
+   * enables reordering. */
+  gint64 last_us;
 } SimLink;
 
-/* One node's process. closed -> started (node_start) -> open -> closed (node_gone is on its way).
- */
+/* The process of one node. A closed node is started by the coordinator, then opens its replica,
+ * and is eventually closed again. The coordinator learns of the closing after a short delay. */
 typedef struct {
   guint number;
   gboolean started;
-  guint64 process;                /* the incarnation that it was started as */
-  guint64 quarantine_incarnation; /* in which its replica was set aside by command */
-  QfsNode *node;                  /* NULL: not open */
-  QfsReplica *reader;             /* for direct reads; opened when first used */
-  GPtrArray *inbox;               /* QfsMessage that arrived */
-  gboolean working;               /* an event to look at the inbox, or to idle, is on its way */
-  gint64 service_us;              /* upper bound of the time to serve a batch */
-  gint64 busy_us;                 /* ... and so much more, or half of that; 0: none */
-  /* its disk does nothing, and is not even read, before that */
+  guint64 process;                /* The incarnation with which the process was started. */
+  guint64 quarantine_incarnation; /* Incarnation in which a WIPE request quarantined the replica. */
+  QfsNode *node;                  /* The node, or NULL if it is not open. */
+  QfsReplica *reader;             /* Replica for direct reads, opened on first use. */
+  GPtrArray *inbox; /* Messages (QfsMessage) that have arrived but are not yet handled. */
+  /* TRUE if an event is scheduled in which the node handles its inbox or does idle work. */
+  gboolean working;
+  gint64 service_us; /* Maximum time that the node normally needs for a batch. */
+  /* Maximum extra time per batch while the machine is overloaded. The minimum is half as much. */
+  gint64 busy_us;
+  /* Times until which a hanging disk blocks the node's requests and its direct reads. */
   gint64 hangs_until_us, unread_until_us;
-  gint64 replied_us; /* its latest answer arrived */
-  SimLink to, from;  /* seen from the coordinator */
+  gint64 replied_us; /* Time at which the node's latest reply arrived. */
+  SimLink to, from;  /* The links from the coordinator to the node and back. */
 } SimNode;
 
 typedef struct SimHistory SimHistory;
@@ -94,72 +105,83 @@ typedef struct SimWalk SimWalk;
 typedef struct SimLinked SimLinked;
 typedef struct SimPast SimPast;
 
-/* The n-th event of these kinds from now on (moments.h). */
+/* An armed fault trigger. It fires after `left` more messages whose type is in the bit mask
+ * `types`, or after `left` acknowledgements if the mask is 0. */
 typedef struct {
   guint types, left;
 } SimAwaited;
 #define SIM_MOMENTS_MAX 8
 
 struct Sim {
-  QfsEnv env; /* first: effects find the world by it */
+  QfsEnv env; /* Must be first, because callbacks cast the environment to a Sim. */
   SimOptions options;
   SimResult *result;
   SimRandom random;
   SimTrace trace;
   SimQueue queue;
   gint64 now_us;
-  guint nodes_n, replicas_k; /* what the store is to have */
-  guint asked_n, asked_in;   /* N that the daemon was asked for last, and in which life */
-  guint former_n, former_k;  /* the least since it was last at rest with what it was to have */
-  guint nodes_all;           /* nodes that there may ever be */
+  guint nodes_n, replicas_k; /* The desired number of nodes (N) and of replicas per key (K). */
+  /* The N last requested from the daemon, and the daemon run in which it was requested. */
+  guint asked_n, asked_in;
+  /* The smallest N and K since the store was last idle at its desired size. */
+  guint former_n, former_k;
+  guint nodes_all; /* Maximum number of nodes that the store can have in this run. */
   gboolean sqlite;
-  gboolean reorder;    /* links may overtake */
-  gboolean fast;       /* clients hardly think, and faults come as fast */
-  gint64 latency_us;   /* usual upper bound */
-  gint64 read_us;      /* the same for each half of a direct read */
-  guint ghost_percent; /* of repeated messages: the copy arrives much later */
+  gboolean reorder;    /* TRUE if messages on a link may overtake each other. */
+  gboolean fast;       /* TRUE if clients barely pause and faults are correspondingly frequent. */
+  gint64 latency_us;   /* Usual upper bound of a message's latency. */
+  gint64 read_us;      /* Usual upper bound of the latency of a direct read, in each direction. */
+  guint ghost_percent; /* Percentage of duplicate messages that arrive much later. */
 
-  /* the daemon */
-  QfsCoordinator *coordinator; /* NULL: not running */
-  QfsCoordinatorConfig config; /* its nodes: those that store.conf knows of */
-  gboolean closing;            /* shutting down in good order */
-  guint run;                   /* which life of the daemon, from 1 */
-  gint64 monotonic_base_us;    /* virtual time at which this boot's monotonic clock read 0 */
+  /* The following fields describe the daemon. */
+  QfsCoordinator *coordinator; /* The coordinator, or NULL if the daemon is not running. */
+  /* The daemon's configuration. Its `nodes` field models the node count in store.conf. */
+  QfsCoordinatorConfig config;
+  gboolean closing;         /* TRUE during a clean shutdown. */
+  guint run;                /* Identifies the daemon run. Incremented at each start and each end. */
+  gint64 monotonic_base_us; /* Virtual time at which the monotonic clock of this boot was 0. */
   gint64 wall_offset_ms;
-  gint64 greatest_wall_ms; /* ever shown */
-  gint64 wake_us;          /* G_MAXINT64: none */
+  gint64 greatest_wall_ms; /* Highest time that the wall clock has ever returned. */
+  gint64 wake_us; /* Time of the coordinator's next tick, or G_MAXINT64 if there is none. */
   guint64 wake_id;
-  /* what was acknowledged may be lost from here on: the operator gave it up */
+  /* TRUE once the operator has accepted data loss. Acknowledged versions may be missing from
+   * then on. */
   gboolean loss_accepted;
-  gboolean collect_forced; /* tombstones are collected whatever their age */
-  gint64 hung_until_us;    /* some disk hung last then */
-  gint64 slow_until_us;    /* nodes were slow last then, or seemed so behind a lossy link */
+  /* TRUE once a command has requested the collection of tombstones regardless of their age. */
+  gboolean collect_forced;
+  gint64 hung_until_us; /* End time of the latest disk hang. */
+  /* Latest time at which nodes were slow, or appeared slow because of a lossy link. */
+  gint64 slow_until_us;
   guint power_losses;
   gint64 first_power_loss_us;
 
-  SimNode node[QFS_NODES_MAX + 1]; /* from 1 */
+  SimNode node[QFS_NODES_MAX + 1]; /* Indexed by node number, starting at 1. */
   SimDisk disk[QFS_NODES_MAX + 1];
 
   SimHistory *history;
   SimClients *clients;
   SimFaults *faults;
-  SimWalk *walk;     /* NULL: none in this seed */
-  SimLinked *linked; /* the same */
-  SimPast *past;     /* the same */
+  SimWalk *walk;     /* The directory rename workload, or NULL if this seed has none. */
+  SimLinked *linked; /* The hard link workload, or NULL if this seed has none. */
+  SimPast *past;     /* The client that reads snapshots, or NULL if this run has none. */
   SimAwaited awaited[SIM_MOMENTS_MAX];
 };
 
 /* ---- events ---- */
 
+/* Schedules a call of `fn` after `delay_us` microseconds of virtual time. */
 void sim_after(Sim *sim, gint64 delay_us, SimEventFn fn, gpointer data);
-/* Bound to this life of the daemon; `drop` frees data if it ends first. */
+/* Schedules an event that belongs to the current daemon run. If that run ends first, `drop` is
+ * called to free `data` and `fn` is not called. */
 void sim_after_in_run(Sim *sim, gint64 delay_us, SimEventFn fn, gpointer data, GDestroyNotify drop);
 typedef gboolean (*SimCondition)(Sim *sim);
-/* Runs events until the condition holds after one (TRUE), or until the deadline (FALSE). */
+/* Runs events until `condition` holds and returns TRUE. Returns FALSE if `timeout_us` of virtual
+ * time passes first. */
 gboolean sim_run_until(Sim *sim, SimCondition condition, gint64 timeout_us);
+/* Runs events for `time_us` microseconds of virtual time. */
 void sim_run_for(Sim *sim, gint64 time_us);
 
-/* An invariant does not hold: reports it and ends the process. */
+/* Reports a violated invariant and ends the process. */
 void sim_fail(Sim *sim, const char *format, ...) G_GNUC_PRINTF(2, 3) G_GNUC_NORETURN;
 #define SIM_CHECK(sim, condition, ...)                                                             \
   G_STMT_START {                                                                                   \
@@ -167,44 +189,52 @@ void sim_fail(Sim *sim, const char *format, ...) G_GNUC_PRINTF(2, 3) G_GNUC_NORE
       sim_fail(sim, __VA_ARGS__);                                                                  \
   }                                                                                                \
   G_STMT_END
-/* Exit status of the process that sim_fail ends. */
+/* Exit status of a process that sim_fail has ended. */
 #define SIM_EXIT_FAILED 3
 
 /* ---- env_sim.c ---- */
 
+/* Installs the simulator's callbacks in sim->env. */
 void sim_env_init(Sim *sim);
-/* Hands the node's messages to it, or lets it idle, soon. */
+/* Schedules an event in which the node handles its inbox, or does idle work if the inbox is
+ * empty. */
 void sim_env_poke(Sim *sim, SimNode *node);
 
 /* ---- daemon.c ---- */
 
-/* Starts a coordinator, and through it the nodes. */
+/* Starts the coordinator, which then starts the nodes. `create` is TRUE for a new store. */
 void sim_daemon_start(Sim *sim, gboolean create);
-/* Asks for a collection of tombstones. */
+/* Requests the collection of all tombstones, regardless of their age. */
 void sim_daemon_collect(Sim *sim);
-/* Asks for a scrub; and how many have come to their end in this life. */
+/* Requests a scrub without waiting for it. */
 void sim_daemon_scrub(Sim *sim);
+/* Returns the number of scrubs that have finished in this daemon run. */
 guint64 sim_daemon_scrubs(Sim *sim);
-/* kill -9: everything in memory is gone. Requests under way end with QFS_UNKNOWN. */
+/* Simulates kill -9 of the daemon. All state in memory is lost, and pending requests end with
+ * QFS_UNKNOWN. */
 void sim_daemon_kill(Sim *sim);
-/* kill -9 of everything, and the disks lose what is not on stable storage. */
+/* Simulates a power failure. The daemon is killed, and the disks lose a random part of the data
+ * that is not on stable storage. */
 void sim_daemon_lose_power(Sim *sim);
-/* The store is to have other N and K from its next start on. */
+/* Sets the number of nodes and replicas that the daemon requests at its next start. */
 void sim_daemon_resize(Sim *sim, guint nodes, guint replicas);
+/* Returns the size of the write quorum that the checks require. */
 guint sim_write_quorum(const Sim *sim);
-gboolean sim_daemon_is_up(const Sim *sim); /* runs, and clients may come */
-/* Effects of the environment (env.h). */
+/* Returns TRUE if the daemon is running and accepts client requests. */
+gboolean sim_daemon_is_up(const Sim *sim);
+/* These functions implement the node_start, node_stop and node_remove callbacks of QfsEnv. */
 void sim_node_start(Sim *sim, guint number, guint64 incarnation);
 void sim_node_stop(Sim *sim, guint number);
 void sim_node_remove(Sim *sim, guint number, guint64 incarnation);
-/* As cluster/replicas/runtime/node_thread.c does when it is asked to. */
+/* Quarantines the node's replica in response to a WIPE request, as
+ * cluster/replicas/runtime/node_thread.c does. */
 void sim_node_set_aside(Sim *sim, SimNode *node, const QfsMessage *wipe);
-/* The node's process ends now; the coordinator hears of it soon. */
+/* Ends the node's process immediately. The coordinator is notified after a short delay. */
 void sim_node_crash(Sim *sim, guint number, const char *reason);
 
 /* ---- scenario.c ---- */
 
-/* Which storage a seed runs on. */
+/* Returns the kind of storage that the seed uses. */
 SimStorage sim_storage_of(const SimOptions *options, guint64 seed);
-/* The whole course of one seed; returns when every check has passed. */
+/* Runs all phases of one seed. Returns only if every check has passed. */
 void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *result);

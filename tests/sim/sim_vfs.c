@@ -1,4 +1,5 @@
-/* sim_vfs.c - see sim_vfs.h. */
+/* sim_vfs.c - implements SQLite's VFS interface on in-memory files that can fail and lose
+ * unsynced writes. */
 #include "sim_vfs.h"
 
 #include "storage/sqlite/connection.h"
@@ -11,26 +12,26 @@
 #define SHM_LOCKS SQLITE_SHM_NLOCK
 #define SHM_REGION 32768
 
-/* Something that is not stable yet. */
+/* A write or truncation that is not yet on stable storage. */
 typedef struct {
-  sqlite3_int64 at; /* a write: where; a truncation: the new size */
-  GBytes *data;     /* NULL: a truncation */
-  gboolean dropped; /* V2 */
+  sqlite3_int64 at; /* The offset of a write, or the new size after a truncation. */
+  GBytes *data;     /* The written bytes, or NULL for a truncation. */
+  gboolean dropped; /* TRUE if a failed sync has dropped this change. */
 } Change;
 
 typedef struct {
   char *path;
   gboolean present, stable_present;
   GByteArray *now, *stable;
-  GPtrArray *changes; /* oldest first */
+  GPtrArray *changes; /* Changes that are not yet stable, oldest first. */
   guint open;
 
-  guint shared; /* file locks: handles that hold SHARED or more */
+  guint shared; /* Number of handles that hold a SHARED or stronger file lock. */
   gpointer reserved, exclusive;
 
-  GPtrArray *shm; /* regions */
+  GPtrArray *shm; /* Shared memory regions of the write-ahead log's index. */
   guint shm_users;
-  int shm_lock[SHM_LOCKS]; /* holders; -1: exclusively held */
+  int shm_lock[SHM_LOCKS]; /* Number of holders of each lock, or -1 if it is held exclusively. */
 } File;
 
 typedef struct {
@@ -45,7 +46,7 @@ typedef struct {
 static struct {
   GPtrArray *volumes;
   gboolean quiet;
-  SimRandom salts; /* of logs */
+  SimRandom salts; /* Source of the random salts for SQLite's write-ahead logs. */
 } vfs;
 
 /* ---- files ---- */
@@ -149,7 +150,7 @@ static gboolean is_due(SimVolume *volume) {
   return TRUE;
 }
 
-/* V1: some sectors of it. */
+/* Applies a random subset of the sectors of a write, to model a torn write. */
 static void apply_torn(SimVolume *volume, GByteArray *to, const Change *change) {
   gsize len;
   const guint8 *data = g_bytes_get_data(change->data, &len);
@@ -191,7 +192,8 @@ void sim_volume_lose_power(SimVolume *volume) {
   volume->syncs++;
 }
 
-/* V2 */
+/* Models a failed sync, which drops a random subset of the unsynced changes. The cache may or
+ * may not still show the dropped changes. */
 static void drop_unsynced(SimVolume *volume, File *file) {
   gboolean evicted = FALSE;
   for (guint i = 0; i < file->changes->len; i++) {
@@ -271,7 +273,8 @@ static int on_truncate(sqlite3_file *base, sqlite3_int64 size) {
   return SQLITE_OK;
 }
 
-/* Names are stable in the order of their changes: those of deleted files are gone. */
+/* Makes all earlier file deletions stable, because directory changes reach stable storage in
+ * order. */
 static void forget_deleted(SimVolume *volume) {
   for (guint i = 0; i < volume->files->len; i++) {
     File *file = volume->files->pdata[i];
@@ -371,7 +374,7 @@ static int on_traits(sqlite3_file *base) {
   return SQLITE_IOCAP_POWERSAFE_OVERWRITE;
 }
 
-/* ---- the log's index: shared memory, gone with its last user ---- */
+/* ---- Shared memory for the write-ahead log's index, freed with its last user ---- */
 
 static int on_shm_map(sqlite3_file *base, int region, int size, int extend, void volatile **out) {
   Handle *handle = (Handle *)base;
@@ -555,7 +558,7 @@ void sim_vfs_init(void) {
   }
   if (vfs.volumes->len > 0)
     return;
-  /* A new world: what a former one left in this process must not show. */
+  /* A new run is starting, so reset any state that an earlier run left in this process. */
   vfs.salts = (SimRandom){0};
   vfs.quiet = FALSE;
   sqlite3_randomness(0, NULL);
@@ -586,7 +589,7 @@ void sim_volume_free(SimVolume *volume) {
   g_free(volume);
 }
 
-/* A file with these bytes, in the cache and on stable storage. */
+/* Sets the file's contents both in the cache and on stable storage. */
 static void fill(File *file, const GByteArray *bytes) {
   if (file->now != bytes)
     set_bytes(file->now, bytes);
@@ -632,7 +635,8 @@ gboolean sim_volume_renew_view(SimVolume *view) {
   }
   for (guint i = 0; i < view->files->len; i++) {
     const File *file = view->files->pdata[i];
-    for (guint j = 0; j < file->shm->len; j++) /* who opens a log first makes its index */
+    /* Clear the log's index, so that the next reader rebuilds it. */
+    for (guint j = 0; j < file->shm->len; j++)
       memset(file->shm->pdata[j], 0, SHM_REGION);
   }
   return TRUE;
@@ -660,7 +664,8 @@ static void delete_file(File *file) {
   resize(file->stable, 0);
 }
 
-/* The database file or its log, if it has any bytes; else NULL. */
+/* Returns the write-ahead log if `log` is TRUE, and otherwise the database file. Returns NULL if
+ * that file is missing or empty. */
 static File *some_file(SimVolume *volume, gboolean log) {
   for (guint i = 0; i < volume->files->len; i++) {
     File *file = volume->files->pdata[i];

@@ -1,18 +1,20 @@
-/* sim_vfs.h - the disks under SQLite replicas: files in memory, behind SQLite's VFS interface.
+/* sim_vfs.h - in-memory files with fault injection, which SQLite uses through its VFS interface.
  *
- * Owns: the files of every volume (one per node), each as the processes see it (the page cache) and
- * as stable storage holds it, with the writes between the two in order. Leaves to others: when
- * something breaks (faults.c), and the storage code itself, which runs on it unchanged.
+ * Each node has a volume that owns its files. For each file, the volume keeps the contents of
+ * the page cache, the contents of stable storage, and the ordered list of writes between the
+ * two. The real storage code runs on these files unchanged, and faults.c decides when faults
+ * occur.
  *
- * Model
- *  V1. A write, truncation or creation is stable once the file was synced after it, a deletion once
- *      any file was. A loss of power keeps an arbitrary part of what was not: each write, in
- *      512-byte sectors, or not.
- *  V2. A sync that fails drops part of what it should have made stable: later syncs do not bring
- *      it, and the cache may or may not still show it. A write that fails has written a part.
- *  V3. While `dead` is set (the process was killed) nothing changes any more.
+ * The failure model has three rules:
+ *  V1. A write, truncation or creation is stable once the file has been synced. A deletion is
+ *      stable once any file has been synced. A power failure preserves an arbitrary subset of
+ *      the other changes, and can tear a write at 512-byte sector boundaries.
+ *  V2. A failed sync drops some of the changes that it should have made stable. Later syncs do
+ *      not write those changes, and the cache may or may not still show them. A failed write may
+ *      have written a prefix of its data.
+ *  V3. While `dead` is set because the process was killed, no file can be changed.
  *
- * One thread; sim_vfs_init makes it SQLite's default VFS.
+ * Injected faults reach SQLite as its ordinary error codes. The VFS is used on one thread.
  */
 #pragma once
 
@@ -22,49 +24,55 @@ typedef struct SimVolume SimVolume;
 struct SimVolume {
   char *dir;
   SimRandom random;
-  GPtrArray *files;       /* File */
-  GPtrArray *copy;        /* File: an older copy of all of them; NULL: none was taken */
-  guint64 syncs;          /* changes whenever stable storage did */
-  const SimVolume *shown; /* this is a view of it; NULL: it is not */
+  GPtrArray *files;       /* The volume's files, as File structs. */
+  GPtrArray *copy;        /* A saved copy of all files, or NULL if none was saved. */
+  guint64 syncs;          /* Incremented whenever the contents of stable storage change. */
+  const SimVolume *shown; /* The volume that this view shows, or NULL if this is not a view. */
 
-  /* faults asked for */
+  /* The following fields request faults. */
   gboolean dead;
-  gboolean full;      /* nothing can grow */
-  guint fail_in;      /* the n-th write, sync or truncation from now fails (0: none), */
-  gboolean stay;      /* and all after it */
-  gboolean spare;     /* a failed sync drops nothing */
-  guint read_fail_in; /* the n-th read from now fails, once */
+  gboolean full;      /* TRUE if no file can grow. */
+  guint fail_in;      /* If nonzero, the n-th write, sync or truncation from now fails. */
+  gboolean stay;      /* If TRUE, all writes, syncs and truncations fail after the first failure. */
+  gboolean spare;     /* If TRUE, a failed sync drops no data. */
+  guint read_fail_in; /* If nonzero, the n-th read from now fails once. */
 
-  /* what happened */
+  /* Numbers of torn writes, failed calls, and failed syncs that dropped data. */
   guint64 n_torn, n_failed, n_dropped;
-  guint64 n_orphans; /* files that were deleted while somebody had them open */
+  guint64 n_orphans; /* Number of files that were deleted while they were open. */
 };
 
 typedef enum {
-  SIM_DAMAGE_DELETE,   /* all files */
-  SIM_DAMAGE_NO_LOG,   /* only the log */
-  SIM_DAMAGE_NO_FILE,  /* all but the log */
-  SIM_DAMAGE_TRUNCATE, /* the file or the log ends somewhere else */
-  SIM_DAMAGE_GARBAGE,  /* the file is random bytes */
-  SIM_DAMAGE_OLD_COPY, /* as sim_volume_keep_copy found them */
-  SIM_DAMAGE_FLIP,     /* some bits of the file or the log, or of one page of it */
+  SIM_DAMAGE_DELETE,   /* Deletes all files. */
+  SIM_DAMAGE_NO_LOG,   /* Deletes the write-ahead log. */
+  SIM_DAMAGE_NO_FILE,  /* Deletes the database file but keeps its write-ahead log. */
+  SIM_DAMAGE_TRUNCATE, /* Truncates the database or its log at a random offset. */
+  SIM_DAMAGE_GARBAGE,  /* Overwrites the database file with random bytes. */
+  SIM_DAMAGE_OLD_COPY, /* Restores the files that sim_volume_keep_copy has saved. */
+  SIM_DAMAGE_FLIP,     /* Flips bits in the database or its log, sometimes within one page. */
 } SimDamage;
 
+/* Registers the simulated VFS as SQLite's default. May be called repeatedly. */
 void sim_vfs_init(void);
-/* While TRUE nothing fails: the simulation itself looks. */
+/* Suspends fault injection while `quiet` is TRUE, so that the checks can read the files. */
 void sim_vfs_set_quiet(gboolean quiet);
 
-/* All files whose path begins with `dir`. */
+/* Creates a volume for all files below `dir`. `seed` determines the effects of its faults. */
 SimVolume *sim_volume_new(const char *dir, guint64 seed);
-void sim_volume_free(SimVolume *volume); /* no file may be open; accepts NULL */
-/* A view, under directory `dir`, of what is certainly stable in `volume`, which outlives it.
- * Nothing can be changed in it (always `dead`). */
+/* Frees a volume, none of whose files may be open. Accepts NULL. */
+void sim_volume_free(SimVolume *volume);
+/* Creates a read-only view, in directory `dir`, of the data that is certainly on stable storage
+ * in `volume`. The volume must outlive the view. */
 SimVolume *sim_volume_new_view(const SimVolume *volume, const char *dir);
-/* To be called before looking when `syncs` of what is shown changed; files that are open in the
- * view stay open. FALSE: files came or went: the view is to be made anew. */
+/* Refreshes a view, and must be called before reading if the `syncs` counter of the underlying
+ * volume has changed. Open files stay open. Returns FALSE if files were created or deleted, in
+ * which case the caller must create a new view. */
 gboolean sim_volume_renew_view(SimVolume *view);
 
-/* No file may be open for these two. FALSE: there is no copy to go back to. */
+/* Simulates a power failure. No file of the volume may be open. */
 void sim_volume_lose_power(SimVolume *volume);
+/* Damages the volume, none of whose files may be open. Returns FALSE if the required file or
+ * saved copy does not exist. */
 gboolean sim_volume_damage(SimVolume *volume, SimDamage damage);
+/* Saves a copy of all files, which SIM_DAMAGE_OLD_COPY restores. */
 void sim_volume_keep_copy(SimVolume *volume);

@@ -1,4 +1,4 @@
-/* story.c - see story.h. */
+/* story.c - selects and prints the relevant lines from the trace of a failed run. */
 #include "story.h"
 
 #include <string.h>
@@ -9,11 +9,11 @@
 typedef struct {
   char *key[KEYS_MAX];
   guint n_keys;
-  GQueue key_lines, events, last; /* lines, oldest first */
-  guint n;                        /* of each */
+  GQueue key_lines, events, last; /* The selected lines of each section, oldest first. */
+  guint n;                        /* Maximum number of lines in each section. */
 } Story;
 
-/* ---- what the failure names ---- */
+/* ---- Finding the keys in a failure message ---- */
 
 static void add_key(Story *story, const char *word) {
   g_autofree char *key = g_strndup(word, strcspn(word, "@:,"));
@@ -24,8 +24,8 @@ static void add_key(Story *story, const char *word) {
     story->key[story->n_keys++] = g_steal_pointer(&key);
 }
 
-/* Keys stand before their version (hot0@17), or in the name of an operation (op 17 write hot0 by
- * ...). */
+/* Extracts keys from the failure message. A key appears before a version, as in "hot0@17", or in
+ * the description of an operation, as in "op 17 write hot0 by ...". */
 static void find_keys(Story *story, const char *why) {
   g_auto(GStrv) words = g_strsplit_set(why, " \n", -1);
   for (guint i = 0; words[i] != NULL; i++) {
@@ -36,7 +36,8 @@ static void find_keys(Story *story, const char *why) {
       add_key(story, words[i]);
     if (strcmp(words[i], "by") != 0 || i < 3)
       continue;
-    for (guint j = i - 1; j + 4 > i && j > 0; j--) /* the words between "op N kind" and "by" */
+    /* The keys are the words between "op N kind" and "by". */
+    for (guint j = i - 1; j + 4 > i && j > 0; j--)
       if (strcmp(words[j], "->") != 0 && g_ascii_isalpha(words[j][0]) && j + 1 >= i - 2 &&
           (j == i - 1 || strcmp(words[j + 1], "->") == 0))
         add_key(story, words[j]);

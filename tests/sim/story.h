@@ -1,13 +1,14 @@
-/* story.h - what a person wants to read first of a failed run: a choice of its trace.
+/* story.h - prints the most relevant lines from the trace of a failed run.
  *
- * Owns: which lines matter: faults, lives and deaths, the store's log, everything about the keys
- * that the failure names, and the last lines as they are. Leaves to others: making the trace.
+ * The summary contains faults, starts and ends of processes, the store's log messages, the lines
+ * about the keys that the failure message names, and the last lines of the trace. The caller
+ * produces the trace and owns both streams. The module keeps no state and reports no errors.
  */
 #pragma once
 
 #include <glib.h>
 #include <stdio.h>
 
-/* `trace`: the whole trace, from its beginning on. `why`: the failure. Prints at most about `n`
- * lines of each sort. */
+/* Prints a summary of the complete `trace` to `out`, with at most `n` lines in each section.
+ * `why` is the failure message. */
 void sim_story_print(FILE *trace, const char *why, guint n, FILE *out);

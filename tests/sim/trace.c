@@ -1,4 +1,4 @@
-/* trace.c - see trace.h. */
+/* trace.c - formats trace lines and adds them to the trace's file and digest. */
 #include "trace.h"
 
 #include "storage/record/record.h"

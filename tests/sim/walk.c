@@ -1,4 +1,4 @@
-/* walk.c - see walk.h. */
+/* walk.c - implements the workload that renames a directory while files are created in it. */
 #include "walk.h"
 
 #include "ask.h"
@@ -9,9 +9,9 @@
 
 #define NAMES 3
 #define FILES_MAX 14
-/* Numbers of values, apart from those of other operations. */
+/* First number for the values of this workload, chosen not to collide with other operations. */
 #define VALUE_BASE 1000000
-/* Of the directory, and of the one in it. */
+/* Inode numbers of the renamed directory and of its subdirectory. */
 #define NUMBER 2000001
 #define INNER_NUMBER 2000002
 
@@ -19,17 +19,18 @@ typedef struct {
   char *key;
   guint value;
   gsize size;
-  gboolean certain; /* acknowledged; else it may be there or not */
-  gboolean kept;    /* ... and a loss of power must leave it */
+  /* TRUE if the file must exist. Otherwise its creation has an unknown outcome. */
+  gboolean certain;
+  gboolean kept; /* TRUE if the file must also survive a power failure. */
 } File;
 
 struct SimWalk {
   gboolean active, moving, making;
-  guint at; /* index of its name; NAMES: not known */
+  guint at; /* Index of the directory's current name, or NAMES if it is unknown. */
   guint power_losses;
-  GPtrArray *files; /* File */
-  guint left;       /* moves still to be tried */
-  guint next;       /* number of the next file: none is used again */
+  GPtrArray *files; /* The files that may exist, as File structs. */
+  guint left;       /* Number of renames still to be attempted. */
+  guint next;       /* Number of the next file. Numbers are never reused. */
 };
 
 static SimRandom *dice(Sim *sim) {
@@ -98,7 +99,8 @@ void sim_walk_prepare(Sim *sim) {
   SIM_CHECK(sim, ok, "a directory to walk about can't be made");
 }
 
-/* What was not asked to be durable may be undone. */
+/* After a power failure, forgets the directory's name and treats files that were not known to be
+ * durable as uncertain. */
 static void note_power_loss(Sim *sim) {
   SimWalk *walk = sim->walk;
   if (walk->power_losses == sim->power_losses)
@@ -109,7 +111,7 @@ static void note_power_loss(Sim *sim) {
     ((File *)walk->files->pdata[i])->certain = ((File *)walk->files->pdata[i])->kept;
 }
 
-/* ---- the one that moves it ---- */
+/* ---- The client that renames the directory ---- */
 
 typedef struct {
   Sim *sim;
@@ -140,7 +142,7 @@ static void moved(QfsRequest *request, gpointer data) {
     break;
   case QFS_NO_QUORUM:
   case QFS_NO_SPACE:
-    break; /* no effect */
+    break; /* The rename was refused and had no effect. */
   case QFS_NOT_FOUND:
     SIM_CHECK(sim, !known || walk->at != move->from, "walk%u was not found", move->from);
     break;
@@ -184,7 +186,7 @@ static void on_move(Sim *sim, gpointer unused) {
   qfs_coordinator_submit(sim->coordinator, request);
 }
 
-/* ---- the one that makes files in it ---- */
+/* ---- The client that creates files in the directory ---- */
 
 typedef struct {
   Sim *sim;
@@ -213,7 +215,8 @@ static void made(QfsRequest *request, gpointer data) {
   again(sim, on_make);
 }
 
-/* Wherever the directory is: its number leads there. */
+/* Creates a file. Its key contains the directory's inode number, so the directory's current name
+ * does not matter. */
 static void on_make(Sim *sim, gpointer unused) {
   SimWalk *walk = sim->walk;
   if (!walk->active || walk->files->len >= FILES_MAX)
@@ -252,7 +255,7 @@ void sim_walk_stop(Sim *sim) {
             "the walking directory's requests have no end");
 }
 
-/* ---- what is where ---- */
+/* ---- Checking the directory's name and contents ---- */
 
 GPtrArray *sim_walk_keys(const Sim *sim) {
   GPtrArray *keys = g_ptr_array_new_with_free_func(g_free);
@@ -268,7 +271,7 @@ static File *find(const SimWalk *walk, const char *key) {
   return NULL;
 }
 
-/* The number of the directory that is there; 0: none is. */
+/* Returns the inode number of the file or directory at `key`, or 0 if there is none. */
 static guint64 number_at(Sim *sim, const char *key) {
   QfsRequest *request = sim_ask(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
   SIM_CHECK(sim, request->status == QFS_OK || request->status == QFS_NOT_FOUND, "%s: %s", key,
@@ -296,7 +299,8 @@ static void check_bytes(Sim *sim, const char *key, const File *file) {
   qfs_request_free(read);
 }
 
-/* All that is listed in it is known. */
+/* Checks recursively that each file in the directory was created by this workload and has the
+ * right contents. */
 static void check_files_in(Sim *sim, guint64 number, const char *when) {
   g_autofree char *dir = qfs_dir_text(number);
   g_autoptr(GPtrArray) entries = sim_ask_list(sim, dir);

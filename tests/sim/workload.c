@@ -1,4 +1,5 @@
-/* workload.c - see workload.h. */
+/* workload.c - creates the keys of the main workload and chooses random operations for its
+ * clients. */
 #include "workload.h"
 
 #include "content.h"
@@ -6,26 +7,28 @@
 #include <string.h>
 
 #define CLIENTS_MAX 6
-/* Numbers of directories, of which their keys are made: apart from those that the store gives. */
+/* Inode numbers of the workload's directories, which form the prefix of their files' keys. They
+ * do not collide with the numbers that the store assigns. */
 #define COLD_DIR "1000001"
 #define TOKEN_DIR "1000002"
 #define TREE_DIR "1000003"
 
 struct SimClients {
-  SimClient client[CLIENTS_MAX + 1]; /* the last one is asked by the scenario */
+  /* The last client runs the single operations that scenario.c requests. */
+  SimClient client[CLIENTS_MAX + 1];
   guint n;
   guint next_group;
-  guint left; /* operations still to begin */
+  guint left; /* Number of operations still to be started. */
   gint64 think_us;
-  guint large_percent; /* of values that are large */
-  /* where an operation goes, in percent */
-  GArray *targets; /* guint key index; hot keys several times */
+  guint large_percent; /* Percentage of the values that are large. */
+  /* Key indexes (guint) from which each operation draws its key. Hot keys appear several times. */
+  GArray *targets;
   GPtrArray *tokens, *children;
   SimKey *directory;
-  SimKeyClass focus; /* keys of this class come up five times as often */
-  /* of operations that go where the latest one went: clients meet at one key */
+  SimKeyClass focus; /* Keys of this class are chosen five times as often. */
+  /* Percentage of operations that reuse the previous operation's key, so that clients conflict. */
   guint gather_percent;
-  guint gathered; /* its index */
+  guint gathered; /* Index of the previous operation's key. */
 };
 
 static SimRandom *dice(Sim *sim) {
@@ -62,7 +65,8 @@ SimClients *sim_clients_new(Sim *sim) {
   clients->targets = g_array_new(FALSE, FALSE, sizeof(guint));
   clients->tokens = g_ptr_array_new();
   clients->children = g_ptr_array_new();
-  /* Combinations of few keys as well as all at once, as with the kinds of faults (faults.h). */
+  /* Some runs concentrate on a few keys and others use all keys evenly, like the swarm testing
+   * of fault kinds in faults.h. */
   clients->focus = sim_random_percent(dice(sim), 50)
                        ? (SimKeyClass)sim_random_below(dice(sim), SIM_KEY_CHILD)
                        : SIM_KEY_CHILD;
@@ -94,7 +98,7 @@ void sim_clients_free(SimClients *clients) {
   g_free(clients);
 }
 
-/* ---- choices by class ---- */
+/* ---- Choosing an operation for each class of key ---- */
 
 static gsize value_size(Sim *sim) {
   if (sim_random_percent(dice(sim), sim->clients->large_percent))
@@ -115,7 +119,7 @@ static SimOp *begin_write(SimClient *client, SimKey *key) {
   return op;
 }
 
-/* The write goes through only if the key is as somebody last saw it. */
+/* Turns a write into a compare-and-swap against the newest version that any client knows. */
 static void make_conditional(SimOp *op, const SimKey *key) {
   op->conditional = TRUE;
   if (qfs_record_exists(key->floor)) {
@@ -145,7 +149,8 @@ static SimOp *choose_value(SimClient *client, SimKey *key) {
   return begin(client, SIM_OP_SYNC, roll < 99 ? key : NULL);
 }
 
-/* Old ones, ties, the middle of the range where the sign bit is, and the end of it. */
+/* Returns a random explicit timestamp. The choices include very old values, ties, values near
+ * the current time, values around the sign bit, and the end of the range. */
 static guint64 explicit_timestamp(Sim *sim) {
   static const guint64 ties[] = {5, 9, G_MAXINT64, (guint64)G_MAXINT64 + 1};
   guint roll = sim_random_below(dice(sim), 100);
@@ -198,7 +203,8 @@ static SimOp *choose_patched(SimClient *client, SimKey *key) {
     SimOp *op = begin(client, roll < 43 ? SIM_OP_NOTE : SIM_OP_PATCH, key);
     op->count = (guint)sim_random_spread(dice(client->sim), 1, 80);
     op->first = sim_random_below(dice(client->sim), SIM_CELLS_MAX - op->count);
-    if (sim_random_percent(dice(client->sim), 40)) /* mostly small files */
+    /* Often write near the start, so that many files stay small. */
+    if (sim_random_percent(dice(client->sim), 40))
       op->first /= 16;
     return op;
   }
@@ -224,7 +230,7 @@ static SimOp *choose_token(SimClient *client, SimKey *key) {
   guint roll = sim_random_below(dice(sim), 100);
   if (roll < 30)
     return begin(client, roll < 28 ? SIM_OP_GET : SIM_OP_NOTE, key);
-  if (roll < 40) /* the first names, or those after one that is in use */
+  if (roll < 40) /* List from the start of the directory, or from after this key's name. */
     return sim_history_begin_list(sim, client->id, TOKEN_DIR,
                                   roll < 33 ? NULL : key->name + strlen(TOKEN_DIR "/"),
                                   2 + sim_random_below(dice(sim), 8));
@@ -295,7 +301,7 @@ static SimOp *choose(SimClient *client) {
   g_assert_not_reached();
 }
 
-/* ---- the course of a client ---- */
+/* ---- The main loop of a client ---- */
 
 static void on_think_over(Sim *sim, gpointer data);
 
@@ -344,7 +350,7 @@ gboolean sim_clients_are_idle(Sim *sim) {
   return sim->clients->left == 0;
 }
 
-/* ---- asked by the scenario ---- */
+/* ---- Single operations that scenario.c requests ---- */
 
 static SimClient *asked_client(Sim *sim) {
   SimClient *client = &sim->clients->client[CLIENTS_MAX];

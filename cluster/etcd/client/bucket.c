@@ -1,15 +1,17 @@
-/* bucket.c - see bucket.h. */
+/* bucket.c - queues requests to the object store, interprets the responses, and retries
+ * failures. */
 #include "cluster/etcd/client/bucket.h"
 
 #include "cluster/etcd/client/s3.h"
 
-/* Each verb has its own lane, so that a read never waits behind a thousand deletions. */
+/* Each request type has its own queue (a lane), so that a read never waits behind a thousand
+ * deletions. */
 #define LANES (S3_LIST + 1)
 #define LANE_CONNECTIONS 8
 #define FIRST_PAUSE_US 50000
 
 typedef struct {
-  GQueue waiting, running; /* Job */
+  GQueue waiting, running; /* The queued jobs and the started jobs (Job). */
 } Lane;
 
 struct Bucket {
@@ -26,7 +28,8 @@ struct Bucket {
 typedef struct {
   Bucket *bucket;
   S3Request request;
-  HttpTransfer *transfer; /* NULL: it waits in the queue, or for its next try */
+  /* The HTTP transfer, or NULL while the job is queued or waiting for a retry. */
+  HttpTransfer *transfer;
   gint64 queued_us, deadline_us, next_try_us, pause_us;
   EtcdDone done;
   gpointer user_data;
@@ -70,7 +73,8 @@ static void succeed(Job *job, const EtcdReply *reply) {
   finish(job, reply);
 }
 
-/* ETCD_UNKNOWN: another try may help. */
+/* Handles a failed attempt. With ETCD_UNKNOWN the job is retried with exponential backoff until
+ * its deadline. Any other outcome is final. */
 static void fail(Job *job, EtcdOutcome outcome, const char *fault) {
   Bucket *bucket = job->bucket;
   g_free(bucket->fault);
@@ -81,10 +85,11 @@ static void fail(Job *job, EtcdOutcome outcome, const char *fault) {
     finish(job, &(EtcdReply){.outcome = outcome, .reason = bucket->fault});
 }
 
-/* ---- responses ---- */
+/* ---- Handling responses ---- */
 
 static void take_data(Job *job, const HttpResult *result) {
-  /* 416: the range begins behind the end. 200: the store has ignored the range. */
+  /* HTTP status 416 means that the range starts past the end of the object. Status 200 means
+   * that the server ignored the range and sent the whole object. */
   const gsize size = result->status == 416 ? 0 : g_bytes_get_size(result->body);
   const gsize skip = result->status == 200 ? MIN(job->request.offset, size) : 0;
   g_autoptr(GBytes) data =
@@ -102,7 +107,8 @@ static void take_listing(Job *job, const HttpResult *result) {
   }
   if (page->is_listing && (names->len > 0 || !page->is_truncated)) {
     succeed(job, &(EtcdReply){.names = names});
-  } else if (g_strcmp0(page->next_marker, job->request.after) > 0) { /* an empty page */
+    /* The page is empty, so request the next one. */
+  } else if (g_strcmp0(page->next_marker, job->request.after) > 0) {
     g_free(job->request.after);
     job->request.after = g_steal_pointer(&page->next_marker);
     send_job(job);
@@ -132,7 +138,8 @@ static const char *hint_for(long status, const char *code) {
   return status == 404 ? "it does not exist" : "the request failed";
 }
 
-/* Only the code of an error is shown: the rest may quote the request with its token. */
+/* Handles an error response. Only the S3 error code is reported, because the rest of the
+ * response may quote the request with its secret token. */
 static void take_error(Job *job, const HttpResult *result) {
   g_autoptr(S3Document) error = s3_parse(result->body);
   const gboolean is_absent = g_str_equal(error->code, "NoSuchKey");
@@ -162,7 +169,8 @@ static void take_no_response(Job *job, const HttpResult *result) {
   fail(job, is_untrusted ? ETCD_REFUSED : ETCD_UNKNOWN, fault);
 }
 
-/* Requests that have waited for the timeout share the fate of those that were tried. */
+/* Fails the requests that have been queued for longer than the timeout, if the object store has
+ * been failing for all that time. */
 static void fail_overdue(Bucket *bucket, Lane *lane) {
   const gint64 limit_us = qfs_boottime_us() - bucket->timeout_us;
   if (bucket->fault == NULL || bucket->succeeded_us > limit_us)
@@ -200,7 +208,7 @@ void bucket_tick(Bucket *bucket) {
     }
 }
 
-/* ---- requests ---- */
+/* ---- Queuing requests ---- */
 
 static void enqueue(Bucket *bucket, const char *name, S3Request request, EtcdDone done,
                     gpointer user_data) {

@@ -1,7 +1,11 @@
-/* bucket.h - the object store of env.h: queues requests, and repeats those that fail.
+/* bucket.h - the object store operations of env.h, with a request queue and retries.
  *
- * A request is repeated until the timeout has passed since its first try. A request in the queue
- * waits as long as the store answers others.
+ * A failed request is retried until the timeout has passed since its first attempt. A queued
+ * request does not time out as long as other requests to the object store succeed. Each request
+ * reports its outcome to its `done` callback.
+ *
+ * Threading: one thread makes all calls, and its main loop runs the callbacks. No function
+ * blocks on the network.
  */
 #pragma once
 
@@ -11,17 +15,21 @@
 
 typedef struct Bucket Bucket;
 
-/* Sends nothing. The arguments are borrowed. */
+/* Creates a client for the configured bucket without contacting it. The arguments are borrowed.
+ * Returns NULL and sets `error` if the configuration is invalid. */
 Bucket *bucket_new(const QfsEngineConfig *config, Http *http, GError **error);
-/* Ends all requests first. */
+/* Aborts all requests and frees the client. */
 void bucket_free(Bucket *bucket);
-/* Names are below the folder of chunks= at first. From now on they are in its `subfolder`. */
+/* Makes all later object names relative to `subfolder`. Initially they are relative to the
+ * folder in the chunks= option. */
 void bucket_enter(Bucket *bucket, const char *subfolder);
+/* Resends the failed requests whose retry delay has passed. Call it periodically. */
 void bucket_tick(Bucket *bucket);
-/* Fills in bucket_requests and bucket_fault. */
+/* Sets the fields bucket_requests and bucket_fault of `status`. */
 void bucket_status(const Bucket *bucket, QfsSharedStatus *status);
 
-/* `data` is referenced, not taken over. */
+/* The following functions queue a request to the object store, as described in env.h. bucket_put
+ * takes its own reference to `data`. */
 void bucket_put(Bucket *bucket, const char *name, GBytes *data, EtcdDone done, gpointer user_data);
 void bucket_get(Bucket *bucket, const char *name, gsize offset, gsize length, EtcdDone done,
                 gpointer user_data);

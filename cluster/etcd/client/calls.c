@@ -1,4 +1,5 @@
-/* calls.c - see calls.h. */
+/* calls.c - sends requests to the chosen etcd member, decodes the replies, and enforces
+ * deadlines. */
 #include "cluster/etcd/client/calls.h"
 
 #include "cluster/etcd/client/rpc.h"
@@ -21,10 +22,15 @@ typedef struct {
   GList link;
   Calls *calls;
   Kind kind;
-  guint gets[2];  /* of a transaction, by `succeeded` */
-  Member *member; /* NULL: none was usable, and the next tick refuses the request */
+  /* Number of reads in each branch of the transaction, indexed by the reply's `succeeded` flag. */
+  guint gets[2];
+  /* The etcd member that received the request. If no member was usable this is NULL, and the
+   * next tick refuses the request. */
+  Member *member;
   LoginCall *sent;
-  guint64 term; /* these three: when it was sent */
+  /* This field and the next two record the Raft term, the revision and the time when the request
+   * was sent. */
+  guint64 term;
   gint64 revision, sent_us;
   EtcdDone done;
   gpointer user_data;
@@ -46,7 +52,7 @@ static void fail(Call *call, EtcdOutcome outcome, const char *fault) {
   finish(call, &(EtcdReply){.outcome = outcome, .reason = reason});
 }
 
-/* ---- replies ---- */
+/* ---- Handling replies ---- */
 
 static gboolean read_range(const char *prefix, const GrpcResult *result, EtcdReply *reply) {
   RPC_AUTO Pb__RangeResponse *range = rpc_unpack(&pb__range_response__descriptor, result);
@@ -85,7 +91,8 @@ static void finish_txn(Call *call, const GrpcResult *result) {
       ranges->len != call->gets[reply.succeeded]) {
     fail(call, ETCD_UNKNOWN, ETCD_MALFORMED);
   } else if (reply.revision < call->revision) {
-    /* A stale read, or a restored etcd behind a proxy. A new connection finds out which. */
+    /* A lower revision means either a stale read or a restored etcd behind a proxy. Reconnect,
+     * because the check of a new connection distinguishes the two. */
     grpc_channel_close(call->member->channel, "its revision went back");
     fail(call, ETCD_UNKNOWN, grpc_channel_fault(call->member->channel));
   } else {
@@ -126,9 +133,9 @@ static void on_result(const GrpcResult *result, gpointer data) {
     finish_other(call, result);
 }
 
-/* ---- requests ---- */
+/* ---- Sending requests ---- */
 
-/* Takes `message` over. */
+/* Sends a request to the chosen etcd member. Takes ownership of `message`. */
 static Call *start(Calls *calls, Kind kind, GBytes *message, EtcdDone done, gpointer user_data) {
   Member *member = members_choose(calls->members);
   Call *call = g_new(Call, 1);
@@ -187,9 +194,10 @@ void calls_compact(Calls *calls, gint64 revision, EtcdDone done, gpointer user_d
   start(calls, COMPACT, pack_number(revision), done, user_data);
 }
 
-/* ---- requests without a reply ---- */
+/* ---- Failing requests that get no reply ---- */
 
-/* NULL: a reply may still come. */
+/* Returns the reason to stop waiting for the reply to a call, or NULL if a reply may still
+ * arrive. */
 static const char *why_hopeless(const Call *call) {
   const Members *members = call->calls->members;
   if (call->member == NULL)
@@ -205,7 +213,8 @@ static const char *why_hopeless(const Call *call) {
 
 void calls_tick(Calls *calls) {
   GList *link = calls->under_way.head;
-  for (guint left = calls->under_way.length; left > 0; left--) { /* callbacks append more */
+  /* Bound the loop, because callbacks may append new requests. */
+  for (guint left = calls->under_way.length; left > 0; left--) {
     Call *call = link->data;
     link = link->next;
     const char *fault = why_hopeless(call);

@@ -1,4 +1,5 @@
-/* dial.c - see dial.h. */
+/* dial.c - parses endpoints, loads certificates, and makes TCP and TLS connections
+ * asynchronously. */
 #include "cluster/etcd/client/dial.h"
 
 #include <gio/gnetworking.h>
@@ -9,14 +10,15 @@ struct Dialer {
   const QfsEtcdConfig *config;
   GUri *uri;
   char *authority;
-  GTlsDatabase *authorities; /* NULL: the system's */
-  GTlsCertificate *identity; /* NULL: none */
+  GTlsDatabase *authorities; /* The trusted CA certificates, or NULL to use the system's. */
+  GTlsCertificate *identity; /* The client certificate, or NULL if there is none. */
 };
 
 typedef struct {
-  Dialer *dialer; /* may be gone once the attempt is cancelled */
+  Dialer *dialer; /* The dialer may already be freed once the attempt is cancelled. */
   GCancellable *cancellable;
-  GSocketConnectable *address; /* new each time: it keeps what the name resolved to */
+  /* The address is created for each attempt, because it caches the result of name resolution. */
+  GSocketConnectable *address;
   GIOStream *stream;
   GSocket *socket;
   GTlsCertificateFlags flaws;
@@ -39,7 +41,8 @@ static gboolean uses_tls(const Dialer *dialer) {
 }
 
 static GTlsDatabase *read_authorities(const char *path, GError **error) {
-  /* The database reads its file late, and does not report what is wrong with it. */
+  /* Parse the CA file here to report errors. GLib's TLS database reads the file lazily and does
+   * not report them. */
   g_autoptr(GError) failure = NULL;
   g_autolist(GTlsCertificate) all = g_tls_certificate_list_new_from_file(path, &failure);
   if (all == NULL) {
@@ -51,7 +54,7 @@ static GTlsDatabase *read_authorities(const char *path, GError **error) {
   return g_tls_file_database_new(absolute, error);
 }
 
-/* On failure the dialer keeps those that it had. */
+/* Loads the CA and client certificates. On failure the dialer keeps its previous certificates. */
 static gboolean read_certificates(Dialer *dialer, GError **error) {
   const QfsEtcdConfig *config = dialer->config;
   if (!g_tls_backend_supports_tls(g_tls_backend_get_default())) {
@@ -162,7 +165,7 @@ static void start_tls(Attempt *attempt) {
     return;
   }
   GTlsConnection *tls = G_TLS_CONNECTION(attempt->stream);
-  read_certificates(attempt->dialer, NULL); /* they may have been renewed */
+  read_certificates(attempt->dialer, NULL); /* The certificates may have been renewed. */
   if (attempt->dialer->authorities != NULL)
     g_tls_connection_set_database(tls, attempt->dialer->authorities);
   if (attempt->dialer->identity != NULL)

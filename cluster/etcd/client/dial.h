@@ -1,6 +1,6 @@
-/* dial.h - makes a TCP connection to an endpoint, with verified TLS for "https://".
+/* dial.h - opens a TCP connection to an etcd endpoint, with verified TLS for "https://".
  *
- * Threading, here and in all of client/: one thread makes all calls. Its thread-default
+ * Threading: here and in all of client/, one thread makes all calls, and its thread-default
  * GMainContext runs all callbacks.
  */
 #pragma once
@@ -11,17 +11,21 @@
 
 typedef struct Dialer Dialer;
 
-/* Checks the form of `endpoint`, and reads the certificates that `config` (borrowed) names.
- * Each connection reads them again. */
+/* Validates `endpoint` and reads the certificates named in `config` (borrowed). They are read
+ * again for each connection. Returns NULL and sets `error` on failure. */
 Dialer *dialer_new(const char *endpoint, const QfsEtcdConfig *config, GError **error);
-/* Cancel the attempt first, if one is under way. */
+/* Frees the dialer. The caller must first cancel any connection attempt in progress. */
 void dialer_free(Dialer *dialer);
+/* Returns the endpoint's URL scheme, "http" or "https". */
 const char *dialer_scheme(const Dialer *dialer);
-const char *dialer_authority(const Dialer *dialer); /* "HOST:PORT" */
+/* Returns the endpoint's address as "HOST:PORT". */
+const char *dialer_authority(const Dialer *dialer);
 
-/* The callee owns `stream`, which owns `socket`. Both are NULL if there is a `fault`. */
+/* Receives the result of a connection attempt. The callee owns `stream`, which owns `socket`. On
+ * failure both are NULL and `fault` gives the reason. */
 typedef void (*DialDone)(GIOStream *stream, GSocket *socket, const char *fault, gpointer user_data);
-/* `done` is not called after `cancellable` was cancelled. */
+/* Starts a connection attempt. `done` is not called if `cancellable` is cancelled first. */
 void dialer_dial(Dialer *dialer, GCancellable *cancellable, DialDone done, gpointer user_data);
-/* Runs the main context until the cancelled attempts of this thread have freed their memory. */
+/* Runs the main context until this thread's cancelled connection attempts have freed their
+ * memory. */
 void dialer_drain(void);

@@ -1,9 +1,10 @@
-/* grpc.c - see grpc.h. nghttp2's callbacks only queue results; dispatch delivers them. */
+/* grpc.c - a gRPC client on top of nghttp2. The nghttp2 callbacks only queue results, and the
+ * main loop's dispatch function delivers them. */
 #include "cluster/etcd/client/grpc.h"
 
 #include <nghttp2/nghttp2.h>
 
-#define PREFIX_SIZE 5 /* before each message: "is compressed", and the length in 4 bytes */
+#define PREFIX_SIZE 5 /* Each gRPC message starts with a compression flag and a 4-byte length. */
 #define WINDOW_SIZE (64 << 20)
 #define BUFFER_SIZE (64 << 10)
 
@@ -11,13 +12,13 @@ struct GrpcChannel {
   GSource source;
   Dialer *dialer;
   char *fault;
-  nghttp2_session *session; /* NULL: closed */
+  nghttp2_session *session; /* The HTTP/2 session, or NULL while the channel is closed. */
   GCancellable *dialing;
-  GIOStream *stream; /* NULL: closed, or still dialing */
+  GIOStream *stream; /* The connection, or NULL while the channel is closed or still connecting. */
   GSocket *socket;
   gpointer poll_tag;
-  GHashTable *calls; /* by stream id */
-  GQueue ready;      /* calls that have news for their callers */
+  GHashTable *calls; /* The active calls, indexed by HTTP/2 stream ID. */
+  GQueue ready;      /* Calls that have results to deliver to their callbacks. */
   GByteArray *out;
   gsize out_written;
   gboolean wants_flush, is_blocked;
@@ -26,17 +27,19 @@ struct GrpcChannel {
 
 struct GrpcCall {
   GrpcChannel *channel;
-  GrpcRequest request; /* its message has the prefix */
-  gint32 id;           /* 0: the stream has ended */
+  GrpcRequest request; /* The request, whose message includes the gRPC length prefix. */
+  gint32 id;           /* The HTTP/2 stream ID, or 0 once the stream has ended. */
   gsize sent;
-  GByteArray *in;  /* the part of a message that has come */
-  GQueue messages; /* GBytes */
+  GByteArray *in;  /* The bytes received so far of an incomplete message. */
+  GQueue messages; /* Complete messages (GBytes) that await delivery. */
   GrpcCode code;
   char *reason;
-  GList ready_link; /* its data is NULL outside of the queue */
+  /* Link in the channel's queue of calls with results. Its data is NULL while the call is not
+   * queued. */
+  GList ready_link;
 };
 
-/* ---- calls ---- */
+/* ---- Ending calls and delivering results ---- */
 
 static GrpcCall *find_call(GrpcChannel *channel, gint32 id) {
   return g_hash_table_lookup(channel->calls, GINT_TO_POINTER(id));
@@ -55,7 +58,7 @@ static void forget_stream(GrpcCall *call) {
   call->id = 0;
 }
 
-/* `code` and `reason` count unless the server has given its own. */
+/* Ends a call. `code` and `reason` are used only if the server has not sent its own status. */
 static void end_call(GrpcCall *call, GrpcCode code, const char *reason) {
   if (call->code == GRPC_BROKEN)
     call->code = code;
@@ -99,7 +102,7 @@ static void deliver(GrpcCall *call) {
   request.func(&result, request.user_data);
 }
 
-/* ---- nghttp2's callbacks ---- */
+/* ---- Callbacks for nghttp2 ---- */
 
 static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buffer, size_t length,
                               uint32_t *flags, nghttp2_data_source *source, void *channel) {
@@ -134,7 +137,8 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
   return 0;
 }
 
-/* The size of the message that `in` begins, with its prefix, as far as that is known. */
+/* Returns the total size, including the length prefix, of the message that starts in `in`. While
+ * the prefix is incomplete, returns the size of the prefix. */
 static gsize expected_size(const GByteArray *in) {
   guint32 length = 0;
   if (in->len >= PREFIX_SIZE)
@@ -167,7 +171,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
   return 0;
 }
 
-/* The server may end its half of a stream while ours is open. */
+/* Resets an HTTP/2 stream if the server ends its half while the client's half is still open. */
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *channel) {
   GrpcCall *call = find_call(channel, frame->hd.stream_id);
   if (call != NULL && nghttp2_session_get_stream_local_close(session, call->id) == 0 &&
@@ -183,7 +187,7 @@ static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error
   return 0;
 }
 
-/* ---- the connection ---- */
+/* ---- Managing the connection ---- */
 
 void grpc_channel_close(GrpcChannel *channel, const char *reason) {
   if (channel->session == NULL)
@@ -199,7 +203,8 @@ void grpc_channel_close(GrpcChannel *channel, const char *reason) {
   g_clear_object(&channel->dialing);
   if (channel->stream != NULL) {
     g_source_remove_unix_fd(&channel->source, channel->poll_tag);
-    g_socket_shutdown(channel->socket, TRUE, TRUE, NULL); /* else closing TLS may block */
+    /* Shut the socket down first, or closing the TLS stream may block. */
+    g_socket_shutdown(channel->socket, TRUE, TRUE, NULL);
     g_clear_object(&channel->stream);
   }
   g_byte_array_set_size(channel->out, 0);
@@ -207,7 +212,9 @@ void grpc_channel_close(GrpcChannel *channel, const char *reason) {
   channel->is_blocked = FALSE;
 }
 
-/* `error` NULL: the end of the input. TLS 1.3 rejects a client only after the handshake. */
+/* Closes the channel after an I/O error, or at end of input if `error` is NULL. A connection
+ * that has delivered no data gets a different message, because TLS 1.3 rejects a client
+ * certificate only after the handshake. */
 static void lose_connection(GrpcChannel *channel, const GError *error) {
   if (channel->received > 0)
     grpc_channel_close(channel, error != NULL ? error->message : "it closed the connection");
@@ -233,10 +240,12 @@ static void receive(GrpcChannel *channel) {
       lose_connection(channel, error);
     else if (nghttp2_session_mem_recv(channel->session, buffer, n) < 0)
       grpc_channel_close(channel, "it does not speak gRPC");
-  } while (G_IS_TLS_CONNECTION(channel->stream)); /* TLS may hold bytes that poll does not see */
+    /* TLS may buffer bytes that poll does not report. */
+  } while (G_IS_TLS_CONNECTION(channel->stream));
 }
 
-/* Is there something to write? TLS wants the same bytes again after a write that would block. */
+/* Refills the output buffer once it is fully written, and returns TRUE if there are bytes to
+ * write. After a write that would block, TLS requires the same bytes to be offered again. */
 static gboolean fill_out(GrpcChannel *channel) {
   if (channel->out_written < channel->out->len)
     return TRUE;
@@ -329,7 +338,8 @@ GrpcChannel *grpc_channel_new(Dialer *dialer) {
   channel->fault = g_strdup("not connected");
   channel->calls = g_hash_table_new(NULL, NULL);
   channel->out = g_byte_array_new();
-  /* Else GLib takes the socket out of its poll set for each dispatch, and wakes itself up. */
+  /* Without this flag, GLib removes the socket from its poll set during each dispatch, which
+   * causes a needless wakeup. */
   g_source_set_can_recurse(&channel->source, TRUE);
   g_source_attach(&channel->source, g_main_context_get_thread_default());
   return channel;
@@ -353,7 +363,7 @@ guint64 grpc_channel_received(const GrpcChannel *channel) {
   return channel->received;
 }
 
-/* ---- a new call ---- */
+/* ---- Starting a call ---- */
 
 static GBytes *with_prefix(GBytes *message) {
   const gsize size = g_bytes_get_size(message);

@@ -1,16 +1,19 @@
-/* grpc.h - gRPC calls on one HTTP/2 connection. A call sends one message.
+/* grpc.h - gRPC calls on one HTTP/2 connection. Each call sends one request message.
  *
- * The calls of one turn of the main loop go out in one write. Only the main loop runs callbacks,
- * and they may call anything here but grpc_channel_free. The caller keeps the deadlines.
- * Source: gRPC's PROTOCOL-HTTP2.md.
+ * All calls started in one iteration of the main loop are sent in one write. The caller is
+ * responsible for deadlines. Source: gRPC's PROTOCOL-HTTP2.md.
+ *
+ * Threading: only the main loop runs callbacks. A callback may call any function here except
+ * grpc_channel_free.
  */
 #pragma once
 
 #include "cluster/etcd/client/dial.h"
 
 typedef enum {
-  GRPC_NOT_SENT = -2, /* our own: the server has certainly not seen the call */
-  GRPC_BROKEN = -1,   /* our own: the call ended without a status */
+  GRPC_NOT_SENT = -2, /* A local code, meaning that the server has certainly not seen the call. */
+  /* A local code, meaning that the call ended without a status from the server. */
+  GRPC_BROKEN = -1,
   GRPC_OK = 0,
   GRPC_INVALID_ARGUMENT = 3,
   GRPC_PERMISSION_DENIED = 7,
@@ -19,17 +22,18 @@ typedef enum {
 
 typedef struct {
   GrpcCode code;
-  const char *reason; /* one line; empty with GRPC_OK */
-  GBytes *message;    /* with GRPC_OK */
+  const char *reason; /* A one-line error message. Empty if the code is GRPC_OK. */
+  GBytes *message;    /* The response message, if the code is GRPC_OK. */
 } GrpcResult;
 
-/* The result is borrowed. It ends the call, unless it is GRPC_OK and the call is a stream. */
+/* Receives a borrowed result of a gRPC call. Each result ends the call, except for a GRPC_OK
+ * result of a streaming call. */
 typedef void (*GrpcFunc)(const GrpcResult *result, gpointer user_data);
 
 typedef struct {
-  const char *method; /* "/package.Service/Method"; static */
+  const char *method; /* The method name as a static string, "/package.Service/Method". */
   GBytes *message;
-  gboolean is_stream; /* the server sends any number of messages */
+  gboolean is_stream; /* The server may send any number of response messages. */
   GrpcFunc func;
   gpointer user_data;
 } GrpcRequest;
@@ -37,20 +41,21 @@ typedef struct {
 typedef struct GrpcChannel GrpcChannel;
 typedef struct GrpcCall GrpcCall;
 
-/* The channel begins closed. `dialer` is borrowed. */
+/* Creates a channel that is not connected yet. `dialer` is borrowed. */
 GrpcChannel *grpc_channel_new(Dialer *dialer);
-/* All calls must have ended, or be cancelled. */
+/* Frees the channel. All its calls must have ended or been cancelled. */
 void grpc_channel_free(GrpcChannel *channel);
-/* Begins to connect a closed channel. Calls may follow at once. */
+/* Starts connecting a closed channel. Calls may be made before the connection is established. */
 void grpc_channel_open(GrpcChannel *channel);
-/* Its calls end with `reason`. */
+/* Closes the channel's connection, and fails its calls with `reason`. */
 void grpc_channel_close(GrpcChannel *channel, const char *reason);
-/* Why it is closed; NULL: it is open. */
+/* Returns the reason why the channel is closed, or NULL if it is open. */
 const char *grpc_channel_fault(const GrpcChannel *channel);
-/* Bytes that the present connection has brought. */
+/* Returns the number of bytes received on the current connection. */
 guint64 grpc_channel_received(const GrpcChannel *channel);
 
-/* `metadata`: name, value, ..., NULL. All arguments are borrowed. */
+/* Starts a gRPC call. `metadata` is a NULL-terminated list of alternating header names and
+ * values. All arguments are borrowed. */
 GrpcCall *grpc_call(GrpcChannel *channel, const GrpcRequest *request, const char *const *metadata);
-/* Frees a call that has not ended. Its function is not called any more. */
+/* Cancels and frees a call that has not ended. Its callback is not called again. */
 void grpc_cancel(GrpcCall *call);

@@ -1,4 +1,4 @@
-/* http.c - see http.h. */
+/* http.c - connects the sockets and timers of libcurl's multi interface to a GMainContext. */
 #include "cluster/etcd/client/http.h"
 
 #include <glib-unix.h>
@@ -9,7 +9,7 @@
 struct Http {
   GSource timer;
   CURLM *multi;
-  GHashTable *sockets; /* descriptor -> GSource */
+  GHashTable *sockets; /* Maps a socket descriptor to the GSource that polls it. */
   long timeout_ms;
 };
 
@@ -108,7 +108,7 @@ Http *http_new(guint timeout_ms) {
   curl_multi_setopt(http->multi, CURLMOPT_SOCKETDATA, http);
   curl_multi_setopt(http->multi, CURLMOPT_TIMERFUNCTION, set_timer);
   curl_multi_setopt(http->multi, CURLMOPT_TIMERDATA, &http->timer);
-  curl_multi_setopt(http->multi, CURLMOPT_MAXCONNECTS, 32L); /* idle ones that are kept */
+  curl_multi_setopt(http->multi, CURLMOPT_MAXCONNECTS, 32L); /* Keep up to 32 idle connections. */
   g_source_attach(&http->timer, g_main_context_get_thread_default());
   return http;
 }
@@ -125,7 +125,8 @@ CURL *http_prepare(const char *url, const char *cacert) {
     g_error("out of memory");
   curl_easy_setopt(easy, CURLOPT_URL, url);
   curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-  curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* never wait for a name lookup that hangs */
+  /* Never wait for a hanging name lookup during cleanup. */
+  curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
   curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
   curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, 256L << 10);
   if (cacert != NULL) {

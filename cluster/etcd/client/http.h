@@ -1,4 +1,8 @@
-/* http.h - runs libcurl's transfers on the main context. */
+/* http.h - runs libcurl transfers asynchronously on a GMainContext.
+ *
+ * Threading: one thread makes all calls, and its main loop runs the callbacks. Errors are
+ * reported to the callback in HttpResult.
+ */
 #pragma once
 
 #include <curl/curl.h>
@@ -9,23 +13,25 @@ typedef struct HttpTransfer HttpTransfer;
 
 typedef struct {
   CURLcode code;
-  const char *fault; /* one line, unless CURLE_OK */
-  long status;       /* 0 unless CURLE_OK */
-  GBytes *body;      /* a NUL follows it; one of more than 64 MiB fails the transfer */
+  const char *fault; /* A one-line error message, unless the code is CURLE_OK. */
+  long status;       /* The HTTP status code, or 0 if the transfer failed. */
+  /* The response body, followed by a NUL byte. A body larger than 64 MiB fails the transfer. */
+  GBytes *body;
 } HttpResult;
 
-/* The result is borrowed. Only the main loop calls this. */
+/* Receives the borrowed result of an HTTP transfer. Only the main loop calls this function. */
 typedef void (*HttpDone)(const HttpResult *result, gpointer user_data);
 
-/* A transfer fails when it makes hardly any progress for `timeout_ms`. */
+/* Creates an HTTP client. Its transfers fail if they make almost no progress for `timeout_ms`. */
 Http *http_new(guint timeout_ms);
-/* All transfers must have ended, or be cancelled. */
+/* Frees the HTTP client. All transfers must have ended or been cancelled. */
 void http_free(Http *http);
 
-/* A handle for http_start. It trusts only `cacert`; NULL: the system's authorities. */
+/* Returns a libcurl handle for http_start. It trusts only the CA file `cacert`, or the system's
+ * CAs if `cacert` is NULL. */
 CURL *http_prepare(const char *url, const char *cacert);
-/* Takes `easy` and `headers` (may be NULL) over. */
+/* Starts a transfer, and takes ownership of `easy` and `headers` (may be NULL). */
 HttpTransfer *http_start(Http *http, CURL *easy, struct curl_slist *headers, HttpDone done,
                          gpointer user_data);
-/* Frees a transfer that has not ended. Its function is not called. */
+/* Cancels and frees a transfer that has not ended. Its callback is not called. */
 void http_cancel(HttpTransfer *transfer);

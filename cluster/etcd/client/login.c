@@ -1,4 +1,4 @@
-/* login.c - see login.h. */
+/* login.c - obtains authentication tokens from an etcd member and attaches them to calls. */
 #include "cluster/etcd/client/login.h"
 
 #include "cluster/etcd/client/rpc.h"
@@ -6,16 +6,18 @@
 struct Login {
   GrpcChannel *channel;
   const char *user, *password;
-  char *token;      /* NULL: none yet; empty: etcd wants none */
-  guint generation; /* of the token */
+  /* The authentication token. It is NULL before the login, and empty if etcd does not require
+   * one. */
+  char *token;
+  guint generation; /* A counter that identifies the current token. */
   GrpcCall *authenticating;
-  GQueue waiting; /* LoginCall */
+  GQueue waiting; /* Calls (LoginCall) that are waiting for a token. */
 };
 
 struct LoginCall {
   Login *login;
   GrpcRequest request;
-  GrpcCall *sent; /* NULL: it waits for a token */
+  GrpcCall *sent; /* The gRPC call in flight, or NULL while this call waits for a token. */
   guint generation;
   gboolean is_repeat;
 };

@@ -1,8 +1,12 @@
-/* login.h - calls to one member of etcd, with a token where there is a password.
+/* login.h - gRPC calls to one etcd member, with an authentication token if a password is
+ * configured.
  *
- * A member expires tokens by itself, so each member has its own login. A call that etcd refuses for
- * its token did nothing: it is sent once more, with a new token. A call for which the login fails
- * ends with GRPC_NOT_SENT. Every call asks the member to refuse it while it has no leader.
+ * Each member expires tokens independently, so each has its own login. A call whose token etcd
+ * rejects had no effect, and is sent once more with a new token. If the login fails, the call
+ * ends with GRPC_NOT_SENT. Every call asks the member to reject it while the member has no
+ * leader.
+ *
+ * Threading: one thread makes all calls, and its main loop runs the callbacks.
  */
 #pragma once
 
@@ -11,16 +15,18 @@
 typedef struct Login Login;
 typedef struct LoginCall LoginCall;
 
-/* All is borrowed. `user` NULL: calls go without a token. */
+/* Creates the login state for one channel. All arguments are borrowed. If `user` is NULL, calls
+ * are sent without a token. */
 Login *login_new(GrpcChannel *channel, const char *user, const char *password);
-/* All calls must have ended, or be cancelled. */
+/* Frees the login state. All calls must have ended or been cancelled. */
 void login_free(Login *login);
-/* The next call logs in again. */
+/* Discards the token, so that the next call logs in again. */
 void login_forget(Login *login);
 
-/* As grpc_call and grpc_cancel. */
+/* These functions start and cancel an authenticated call, like grpc_call and grpc_cancel. */
 LoginCall *login_call(Login *login, const GrpcRequest *request);
 void login_cancel(LoginCall *call);
 
-/* The text of `path` without its final newline. Errors name `option`, and never the text. */
+/* Returns the newly allocated content of the file `path` without its final newline. Error
+ * messages name the mount option `option`, and never include the secret. */
 char *login_read_secret(const char *option, const char *path, GError **error);

@@ -1,4 +1,4 @@
-/* member.c - see member.h. */
+/* member.c - probes one etcd member for its health, identity, size and alarms. */
 #include "cluster/etcd/client/member.h"
 
 #include "cluster/etcd/client/rpc.h"
@@ -7,8 +7,9 @@
 #define HURRIED_PROBE_US 90000
 #define METRICS_US (10 * G_USEC_PER_SEC)
 #define QUESTION_US (30 * G_USEC_PER_SEC)
-/* A member is left when it is silent for so long while the others answer so many probes. Load on
- * this machine or on the network delays all members alike. */
+/* The client stops using a member that is silent for SILENT_MS while other members answer
+ * SILENT_OVERTAKEN probes. The second condition rules out load on this machine or on the
+ * network, which delays all members alike. */
 #define SILENT_MS 1000
 #define SILENT_OVERTAKEN 6
 #define RECONNECT_MS_MIN 3000
@@ -16,7 +17,7 @@
 
 static void probe(Member *member);
 
-/* ---- /metrics: what the status does not tell ---- */
+/* ---- Reading /metrics for values that the status lacks ---- */
 
 static guint64 gauge(const char *text, const char *name) {
   g_autofree char *start = g_strconcat("\n", name, " ", NULL);
@@ -38,7 +39,8 @@ static void on_metrics(const HttpResult *result, gpointer data) {
   const char *text = g_bytes_get_data(result->body, NULL);
   member->quota_bytes = gauge(text, "etcd_server_quota_backend_bytes");
   if (!member->hides_status) {
-    member->metrics_due_us = G_MAXINT64; /* the quota changes only with a restart */
+    /* Fetch the metrics only once, since the quota changes only with a restart. */
+    member->metrics_due_us = G_MAXINT64;
     return;
   }
   member->db_bytes = gauge(text, "etcd_mvcc_db_total_size_in_bytes");
@@ -64,7 +66,7 @@ static void ask_metrics(Member *member) {
   member->metrics = http_start(member->shared->http, easy, NULL, on_metrics, member);
 }
 
-/* ---- the cluster: its size, and its alarms where the status is hidden ---- */
+/* ---- Querying the cluster's size, and its alarms if the status is denied ---- */
 
 static void ask(Member *member, MemberQuestion *question, const char *method, GrpcFunc func) {
   if (question->call != NULL || qfs_boottime_us() < question->due_us)
@@ -100,7 +102,7 @@ static void ask_about_cluster(Member *member) {
     ask(member, &member->alarms, ETCD_METHOD("Maintenance/Alarm"), on_alarms);
 }
 
-/* ---- probes ---- */
+/* ---- Health probes ---- */
 
 static void conclude(Member *member, MemberState state, const char *fault) {
   member->probe = NULL;
@@ -158,7 +160,8 @@ static void on_status(const GrpcResult *result, gpointer data) {
   conclude(member, MEMBER_UP, NULL);
 }
 
-/* Why the member does not have the store that this host knows; NULL: it has. */
+/* Checks that the member has the store that this host knows. Returns a description of the
+ * mismatch, or NULL if there is none. */
 static const char *find_difference(const Member *member, const Pb__RangeResponse *range) {
   const MemberShared *shared = member->shared;
   if (range->header->cluster_id != shared->cluster_id)
@@ -170,7 +173,8 @@ static const char *find_difference(const Member *member, const Pb__RangeResponse
     if (!g_bytes_equal(format, shared->format))
       return "it does not have this store any more";
   }
-  /* A restored cluster counts terms anew. A member tells 0 until it has applied an entry. */
+  /* A restored cluster restarts its Raft terms. A term of 0 is ignored, because a member reports
+   * it until it has applied an entry. */
   if (range->header->raft_term != 0 && range->header->raft_term < member->term)
     return "its Raft term went back";
   return range->header->revision < member->probed_revision ? "its revision went back" : NULL;
@@ -194,7 +198,7 @@ static void on_format(const GrpcResult *result, gpointer data) {
     probe(member);
   } else {
     if (member->term != range->header->raft_term)
-      member->metrics_due_us = 0; /* they tell who leads now */
+      member->metrics_due_us = 0; /* Fetch the metrics again to learn the new leader. */
     member->term = range->header->raft_term;
     ask_metrics(member);
     conclude(member, MEMBER_UP, NULL);
@@ -234,7 +238,8 @@ static void probe(Member *member) {
 void member_tick(Member *member, guint tick_ms, gboolean hurry) {
   const guint64 received = grpc_channel_received(member->channel);
   if (member->probe == NULL) {
-    /* A password costs the member much time to check. */
+    /* Do not probe faster if the member rejects the login, because checking a password is
+     * expensive for etcd. */
     const gint64 period_us = hurry && member->state != MEMBER_DENIES ? HURRIED_PROBE_US : PROBE_US;
     if (qfs_boottime_us() - member->probed_us >= period_us)
       probe(member);

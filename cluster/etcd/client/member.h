@@ -1,8 +1,11 @@
-/* member.h - the connection to one endpoint, and what probes tell of the member behind it.
+/* member.h - the connection to one etcd member, and the probes that monitor its health.
  *
- * A new connection first reads the store's "format" key. That shows whether the member still has
- * this store, with all changes that this host has seen. Later probes ask for the member's status.
- * Times are counted in ticks: a pause of this process must not look like silence of the member.
+ * A new connection first reads the store's "format" key. This shows whether the member still has
+ * this store, with all changes that this host has seen. Later probes request the member's
+ * status. Silence is measured in timer ticks, so that a pause of this process does not look like
+ * a silent member.
+ *
+ * Threading: one thread makes all calls, and its main loop runs the callbacks.
  */
 #pragma once
 
@@ -12,35 +15,37 @@
 
 #define ETCD_FORMAT_KEY "format"
 
-/* What all members share. */
+/* The state that the connections to all etcd members share. */
 typedef struct {
   const QfsEngineConfig *config;
-  char *prefix; /* ends with "/" */
+  char *prefix; /* The store's key prefix, ending with "/". */
   char *password;
   Http *http;
-  guint64 cluster_id; /* 0: no member has answered yet */
-  GBytes *format;     /* NULL: the store is not open yet */
-  gint64 revision;    /* the highest that this host has seen */
+  guint64 cluster_id; /* ID of the etcd cluster, or 0 if no member has responded yet. */
+  GBytes *format;     /* Value of the store's "format" key, or NULL until the store is open. */
+  gint64 revision;    /* The highest etcd revision that this host has seen. */
   void (*on_probed)(gboolean is_up, gpointer user_data);
   gpointer user_data;
 } MemberShared;
 
 typedef enum {
-  MEMBER_NEW,      /* its first probe is under way */
-  MEMBER_UP,       /* it has a leader */
-  MEMBER_DOWN,     /* it cannot be reached, or has no leader */
-  MEMBER_DENIES,   /* it rejects the login, or the user has no right to the prefix */
-  MEMBER_SUSPECT,  /* it seems to have another store, or an older one: ask again */
-  MEMBER_STRANGER, /* that was so twice */
+  MEMBER_NEW,  /* The first probe of the member is in progress. */
+  MEMBER_UP,   /* The member responds and has a leader. */
+  MEMBER_DOWN, /* The member is unreachable or has no leader. */
+  /* The member rejects the login, or the user has no permission for the key prefix. */
+  MEMBER_DENIES,
+  /* The member seems to have a different or older store, and will be checked again. */
+  MEMBER_SUSPECT,
+  MEMBER_STRANGER, /* Two consecutive checks found a different or older store on the member. */
 } MemberState;
 
-/* What is asked now and then, beside the probes. */
+/* A periodic query to an etcd member, in addition to the health probes. */
 typedef struct {
-  LoginCall *call; /* NULL: none is under way */
+  LoginCall *call; /* The query in flight, or NULL. */
   gint64 due_us;
 } MemberQuestion;
 
-/* Other files only read it. */
+/* The state of one etcd member. Only member.c modifies it. */
 typedef struct {
   MemberShared *shared;
   const char *endpoint;
@@ -49,15 +54,20 @@ typedef struct {
   Login *login;
 
   MemberState state;
-  char *fault;           /* unless MEMBER_UP */
-  gboolean is_verified;  /* this connection has shown the store */
-  gboolean hides_status; /* some versions tell it only to root: /metrics stands in */
+  char *fault;          /* Why the member is unusable, unless its state is MEMBER_UP. */
+  gboolean is_verified; /* The current connection was verified to lead to the right store. */
+  /* The member denies status requests, which some etcd versions allow only for root. The client
+   * reads /metrics instead. */
+  gboolean hides_status;
 
   LoginCall *probe;
-  gint64 probed_us, probed_revision; /* when the last probe was sent */
+  /* The time at which the last probe was sent, and the highest revision seen by then. */
+  gint64 probed_us, probed_revision;
   guint64 received;
-  guint silent_ms; /* a probe is under way, and no byte has come for so long */
-  guint overtaken; /* probes that other members have answered in that time */
+  /* Time for which a probe has been in flight without any byte arriving from the member. */
+  guint silent_ms;
+  /* Number of probes that other members have answered while this member was silent. */
+  guint overtaken;
   HttpTransfer *metrics;
   gint64 metrics_due_us;
   MemberQuestion listing, alarms;
@@ -65,20 +75,26 @@ typedef struct {
   guint64 term, answer_us;
   gboolean is_leader, is_full;
   char *version;
-  guint voters; /* members of its cluster, without learners; 0: not known */
+  guint voters; /* Number of voting members in the cluster, or 0 if unknown. */
   guint64 db_bytes, db_used_bytes, quota_bytes;
 } Member;
 
-/* Begins to connect. Both arguments are borrowed. */
+/* Creates a member and starts connecting to it. `shared` and `endpoint` are borrowed. Returns
+ * NULL and sets `error` if the endpoint or the certificates are invalid. */
 Member *member_new(MemberShared *shared, const char *endpoint, GError **error);
+/* Closes the connection and frees the member. */
 void member_free(Member *member);
-/* `hurry`: something seems wrong with the cluster, so probe often. */
+/* Runs the member's timers and sends a probe when one is due. `hurry` means that the cluster
+ * seems unhealthy, so probes are sent more often. */
 void member_tick(Member *member, guint tick_ms, gboolean hurry);
-/* It has denied a request. The next probe finds out whether the store can still be read. */
+/* Records that the member denied permission for a request. The next probe checks whether the
+ * store can still be read. */
 void member_doubt_rights(Member *member);
-/* A write has found etcd full, or not. If that is news, the next probe checks it. */
+/* Records whether a write found etcd full. If the member hides its status and this differs from
+ * the known state, its alarms and metrics are fetched again. */
 void member_note_space(Member *member, gboolean is_full);
-/* Another member has answered a probe. */
+/* Records that another member has answered a probe, which counts against this member if its own
+ * probe is still unanswered. */
 void member_overtake(Member *member);
-/* Why requests should not go to it; NULL: they may. */
+/* Returns the reason why requests should not go to this member, or NULL if it is usable. */
 const char *member_fault(const Member *member);

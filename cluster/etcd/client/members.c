@@ -1,11 +1,13 @@
-/* members.c - see members.h. */
+/* members.c - chooses the etcd member for requests, and detects a wiped or restored cluster. */
 #include "cluster/etcd/client/members.h"
 
 #include <stdio.h>
 
 #define LATE_PROBE_MS 200
 #define LONG_OUTAGE_US (30 * G_USEC_PER_SEC)
-#define QUORUM_MS_MIN 2000 /* more than the time between two probes */
+/* Minimum time without a response before the quorum is reported lost. It exceeds the interval
+ * between probes. */
+#define QUORUM_MS_MIN 2000
 
 #define FOR_EACH_MEMBER(member, members)                                                           \
   for (Member **next = (Member **)(members)->all->pdata, *member; (member = *next) != NULL; next++)
@@ -66,8 +68,9 @@ char *members_explain(const Members *members) {
   return g_string_free(text, FALSE);
 }
 
-/* The store is lost when only strangers are left. That is final: a restored cluster reaches the
- * revisions that this host knows again, with other changes. */
+/* Declares the store lost if the only remaining members have a different or older store. The
+ * decision is final, because a restored cluster will reuse the revisions that this host knows
+ * for different changes. */
 static void look_for_loss(Members *members) {
   const Member *stranger = NULL;
   FOR_EACH_MEMBER(member, members) {
@@ -151,7 +154,8 @@ void members_status(const Members *members, QfsEngineStatus *status) {
         members->chosen->voters, members->all->len);
   shared->is_lost = members->loss != NULL;
   shared->failovers = members->failovers;
-  /* A usable member that has not answered for long means that this process was paused. */
+  /* If a member is usable although the last response is old, this process was paused and the
+   * cluster is not at fault. */
   const gint64 unanswered_ms = (qfs_boottime_us() - members->answered_us) / 1000;
   if (members->loss != NULL ||
       (!has_usable && unanswered_ms > MAX(members->shared.config->timeout_ms, QUORUM_MS_MIN))) {

@@ -1,7 +1,9 @@
-/* members.h - all endpoints, and the choice of the one that requests go to.
+/* members.h - the set of etcd members, and the choice of the member that receives requests.
  *
- * A member is usable if it answers, has a leader, and is in the highest Raft term of those that do.
- * The leader is preferred: that saves a hop.
+ * A member is usable if it responds, has a leader, and is in the highest Raft term among such
+ * members. The leader is preferred, because that saves a network hop.
+ *
+ * Threading: one thread makes all calls, and its main loop runs the callbacks.
  */
 #pragma once
 
@@ -9,26 +11,32 @@
 
 typedef struct {
   MemberShared shared;
-  GPtrArray *all; /* Member */
-  Member *chosen; /* the last choice, which may be unusable by now; NULL: none yet */
+  GPtrArray *all; /* One Member for each configured endpoint. */
+  /* The member chosen last, which may have become unusable, or NULL before the first choice. */
+  Member *chosen;
   guint64 term;
-  gint64 answered_us; /* when a member with a leader answered last */
+  gint64 answered_us; /* Time of the last response from a member that has a leader. */
   guint64 failovers;
-  char *loss; /* why the store is gone for good; NULL: it is not */
+  char *loss; /* Why the store is permanently lost, or NULL if it is not. */
 } Members;
 
-/* Begins to connect. The arguments are borrowed. */
+/* Starts connecting to all configured endpoints. The arguments are borrowed. Returns NULL and
+ * sets `error` if the configuration is invalid. */
 Members *members_new(const QfsEngineConfig *config, Http *http, GError **error);
+/* Closes all connections and frees the members. */
 void members_free(Members *members);
-/* `hurry`: a request is late. */
+/* Runs the timers of all members. `hurry` means that a reply is overdue, so probes are sent more
+ * often. */
 void members_tick(Members *members, guint tick_ms, gboolean hurry);
 
-/* The member for the next request; NULL: none is usable. */
+/* Returns the member that should receive the next request, or NULL if none is usable. */
 Member *members_choose(Members *members);
+/* Returns the number of members in the given state. */
 guint members_count(const Members *members, MemberState state);
-/* One line with the fault of each member that has one. Newly allocated. */
+/* Returns a newly allocated line of text that lists the error of each failing member. */
 char *members_explain(const Members *members);
-/* Does etcd use more than half of its quota? */
+/* Returns TRUE if etcd uses more than half of its storage quota. */
 gboolean members_are_tight(const Members *members);
-/* Fills in the members, the database, `failovers` and `warning`. Clears `quorum` if it is lost. */
+/* Fills in the member list, the database sizes, `failovers` and `warning` in the status. Clears
+ * `quorum` if the cluster is unavailable or the store is lost. */
 void members_status(const Members *members, QfsEngineStatus *status);

@@ -1,4 +1,4 @@
-/* rpc.c - see rpc.h. */
+/* rpc.c - builds etcd's protobuf requests, parses its replies, and classifies its errors. */
 #include "cluster/etcd/client/rpc.h"
 
 GBytes *rpc_pack(const ProtobufCMessage *message) {
@@ -19,11 +19,11 @@ void rpc_clear(gpointer message_pointer) {
   protobuf_c_message_free_unpacked(message, NULL);
 }
 
-/* ---- requests ---- */
+/* ---- Building requests ---- */
 
 typedef struct {
   const char *prefix;
-  GPtrArray *parts; /* the memory of the message that is being built */
+  GPtrArray *parts; /* Owns the allocations of the message that is being built. */
 } Builder;
 
 static gpointer keep(Builder *builder, gpointer part) {
@@ -145,7 +145,7 @@ GBytes *rpc_pack_watch(const char *prefix, const char *key, const char *end, gin
   return rpc_pack(&request.base);
 }
 
-/* ---- replies ---- */
+/* ---- Parsing replies and errors ---- */
 
 EtcdRow *rpc_add_row(GArray *rows, const char *prefix, const Pb__KeyValue *kv) {
   const gsize skip = strlen(prefix);
@@ -168,7 +168,8 @@ gboolean rpc_add_range(GPtrArray *ranges, const char *prefix, const Pb__RangeRes
   return TRUE;
 }
 
-/* Some services give the errors of etcd's auth package no code of their own. */
+/* The error text is checked too, because some etcd services return permission errors without a
+ * specific gRPC code. */
 gboolean rpc_is_denied(const GrpcResult *result) {
   return result->code == GRPC_PERMISSION_DENIED ||
          strstr(result->reason, "auth: permission denied") ||
@@ -182,7 +183,8 @@ gboolean rpc_wants_login(const GrpcResult *result) {
          strstr(result->reason, "revision in header is old");
 }
 
-/* The texts are part of etcd's API (rpctypes): one code stands for several errors. */
+/* Errors are recognized by their text, because one gRPC code covers several errors. The texts
+ * are part of etcd's API (rpctypes). */
 EtcdOutcome rpc_outcome(const GrpcResult *result) {
   static const struct {
     const char *text;

@@ -1,9 +1,9 @@
-/* s3.c - see s3.h. */
+/* s3.c - reads the S3 configuration, builds signed requests, and parses XML responses. */
 #include "cluster/etcd/client/s3.h"
 
 #include "cluster/etcd/client/login.h"
 
-/* ---- the account ---- */
+/* ---- Reading the bucket URL and the credentials ---- */
 
 static const char *from_environment(const char *name) {
   const char *value = g_getenv(name);
@@ -73,9 +73,10 @@ void s3_account_free(S3Account *account) {
   g_free(account);
 }
 
-/* ---- requests ---- */
+/* ---- Building requests ---- */
 
-/* libcurl 7.88 signs the URL as it is. So it has the canonical form: escaped, the query sorted. */
+/* Builds the request URL in canonical form, escaped and with sorted query parameters, because
+ * libcurl 7.88 signs the URL exactly as given. */
 static char *url_of(const S3Account *account, const S3Request *request) {
   GString *url = g_string_new(account->url);
   if (request->verb != S3_LIST) {
@@ -94,7 +95,8 @@ static void add_header(struct curl_slist **headers, const char *name, const char
   *headers = curl_slist_append(*headers, line);
 }
 
-/* The store checks the body against the signed Content-MD5, which is cheaper than SHA-256. */
+/* Attaches the body of a PUT. The object store verifies the body against the signed Content-MD5
+ * header, which is cheaper to compute than SHA-256. */
 static void add_body(CURL *easy, struct curl_slist **headers, GBytes *body) {
   const gsize size = g_bytes_get_size(body);
   const char *data = size > 0 ? g_bytes_get_data(body, NULL) : "";
@@ -107,7 +109,8 @@ static void add_body(CURL *easy, struct curl_slist **headers, GBytes *body) {
   add_header(headers, "Content-Type", "application/octet-stream");
   curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)size);
   curl_easy_setopt(easy, CURLOPT_POSTFIELDS, data);
-  /* Do not wait for "100 Continue". An empty "Expect:" would break libcurl's signature. */
+  /* Do not wait for "100 Continue". Sending an empty "Expect:" header instead would break
+   * libcurl's signature. */
   curl_easy_setopt(easy, CURLOPT_EXPECT_100_TIMEOUT_MS, 1L);
 }
 
@@ -135,7 +138,7 @@ HttpTransfer *s3_send(const S3Account *account, Http *http, const S3Request *req
   return http_start(http, easy, headers, done, user_data);
 }
 
-/* ---- responses ---- */
+/* ---- Parsing responses ---- */
 
 static gboolean is_in(GMarkupParseContext *context, const char *parent, const char *name) {
   const GSList *stack = g_markup_parse_context_get_element_stack(context);

@@ -1,41 +1,49 @@
-/* s3.h - the form of S3's requests and responses: path style, Signature Version 4. */
+/* s3.h - builds signed S3 requests and parses their responses.
+ *
+ * Requests use path-style URLs and AWS Signature Version 4. Retries are left to bucket.h.
+ *
+ * Threading: one thread makes all calls, and its main loop runs the callbacks.
+ */
 #pragma once
 
 #include "cluster/etcd/client/http.h"
 #include "cluster/multihost.h"
 
 typedef struct {
-  char *url;     /* "https://host/bucket" */
-  char *folder;  /* empty, or it ends with "/" */
-  char *signing; /* CURLOPT_AWS_SIGV4 */
+  char *url;     /* URL of the bucket, as "https://host/bucket". */
+  char *folder;  /* Folder within the bucket. It is empty or ends with "/". */
+  char *signing; /* The value for libcurl's CURLOPT_AWS_SIGV4 option. */
   char *key_id, *secret, *session_token;
   const char *cacert;
 } S3Account;
 
-/* Reads config->chunks and the keys. `config` is borrowed. */
+/* Parses the bucket URL in config->chunks and reads the S3 credentials. `config` is borrowed.
+ * Returns NULL and sets `error` on failure. */
 S3Account *s3_account_new(const QfsEtcdConfig *config, GError **error);
 void s3_account_free(S3Account *account);
 
 typedef struct {
   enum { S3_PUT, S3_GET, S3_DELETE, S3_LIST } verb;
-  char *key;            /* in the bucket; LIST: the prefix */
-  char *after;          /* LIST; NULL: from the first */
-  GBytes *data;         /* PUT; it must outlive the transfer */
-  gsize offset, length; /* GET */
+  char *key;    /* The object's key in the bucket or, for a listing, the key prefix. */
+  char *after;  /* The key after which a listing starts, or NULL to start at the beginning. */
+  GBytes *data; /* The body of a PUT, which must stay valid until the transfer ends. */
+  gsize offset, length; /* The byte range that a GET reads. */
 } S3Request;
 
+/* Signs a request and starts its HTTP transfer. */
 HttpTransfer *s3_send(const S3Account *account, Http *http, const S3Request *request, HttpDone done,
                       gpointer user_data);
 
-/* What an XML response says. */
+/* The parsed content of an XML response from S3. */
 typedef struct {
-  char *code; /* of an error: "NoSuchKey"; else empty */
+  char *code; /* The S3 error code, such as "NoSuchKey", or an empty string. */
   gboolean is_listing, is_truncated;
   GPtrArray *keys;
-  char *next_marker; /* may be NULL */
+  char *next_marker; /* The key after which the next page of a listing starts. May be NULL. */
 } S3Document;
 
-/* A body that is no XML gives an empty document. */
+/* Parses an S3 response. A body that is not XML yields an empty document. Free the result with
+ * s3_document_free. */
 S3Document *s3_parse(GBytes *body);
 void s3_document_free(S3Document *document);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(S3Document, s3_document_free)

@@ -1,4 +1,8 @@
-/* watch.c - see watch.h. etcd never splits a revision over two responses unless it is asked to. */
+/* watch.c - runs the etcd watch stream, and delivers its events one revision at a time.
+ *
+ * The code relies on etcd never splitting a revision across two responses unless the client asks
+ * for that.
+ */
 #include "cluster/etcd/client/watch.h"
 
 #include "cluster/etcd/client/rpc.h"
@@ -24,7 +28,7 @@ static EtcdOutcome add_event(GArray *rows, const char *prefix, const Pb__Event *
   if (event->prev_kv != NULL)
     row->before = g_bytes_new(event->prev_kv->value.data, event->prev_kv->value.len);
   else if (event->is_delete || row->version > 1)
-    return ETCD_COMPACTED; /* etcd leaves a compacted prev_kv out, and does not say so */
+    return ETCD_COMPACTED; /* etcd silently omits a previous value (prev_kv) that was compacted. */
   return ETCD_OK;
 }
 
@@ -65,7 +69,8 @@ static void on_result(const GrpcResult *result, gpointer data) {
   } else if (response->compact_revision != 0) {
     end_watch(watch, ETCD_COMPACTED);
   } else if (response->canceled) {
-    login_forget(watch->member->login); /* this is how a watch learns that its token has expired */
+    /* A cancelled watch may mean that its token has expired, so log in again. */
+    login_forget(watch->member->login);
     end_watch(watch, ETCD_REFUSED);
   } else {
     deliver(watch, response->events, response->n_events);

@@ -1,8 +1,8 @@
-/* fairness.c - see fairness.h. */
+/* fairness.c - requests and checks the turns of hosts that compete to write one key. */
 #include "cluster/etcd/coherence/fairness.h"
 #include "storage/broken.h"
 
-/* A host that has not used its turn after so long may be dead. */
+/* A request for a turn to write is ignored after this time, because its host may have died. */
 #define TURN_US G_USEC_PER_SEC
 
 static gboolean counts(const EtcdSession *session, const EtcdSlot *turn) {

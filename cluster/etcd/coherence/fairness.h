@@ -1,9 +1,11 @@
-/* fairness.h - hosts that keep conflicting at one key take turns, so that none starves.
+/* fairness.h - lets hosts that keep conflicting on one key take turns, so that none starves.
  *
- * A write that loses a second time puts a key in the same transaction. Other writers wait for the
- * oldest such key. This is only courtesy: nothing goes wrong if a host ignores it.
+ * When a write fails with a conflict for the second time, the same transaction creates a key
+ * that requests a turn. Other writers then wait for the host with the oldest request. Turns are
+ * advisory, and correctness does not depend on them.
  *
- * Threading: the thread of the environment.
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -12,14 +14,15 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  guint64 hash; /* of the key; 0: the write has not asked for a turn */
+  guint64 hash; /* Hash of the contended key, or 0 if the write has not requested a turn. */
 } EtcdTurn;
 
-/* Is no other host ahead at `key`? */
+/* Returns TRUE if no other host is ahead of this one in the queue to write `key`. */
 gboolean etcd_turn_has_come(const EtcdSession *session, const char *key);
-/* Makes `txn` end the turn if it succeeds, and ask for one if not. */
+/* Extends `txn` so that it ends this host's turn to write `key` if it succeeds, and requests a
+ * turn if it fails. */
 void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn);
-/* For a write that ends without success. */
+/* Withdraws the request for a turn, if any, when a write ends without success. */
 void etcd_turn_give_up(const EtcdTurn *turn, const EtcdSession *session);
 
 G_END_DECLS

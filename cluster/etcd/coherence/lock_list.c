@@ -1,4 +1,4 @@
-/* lock_list.c - see lock_list.h. */
+/* lock_list.c - splits, merges, compares and encodes byte-range locks. */
 #include "cluster/etcd/coherence/lock_list.h"
 #include "cluster/etcd/protocol/codec.h"
 
@@ -93,7 +93,8 @@ GArray *etcd_lock_list_decode(GBytes *value) {
     lock.last = etcd_read_number(&in);
     g_array_append_val(list, lock);
   }
-  for (int is_flock = 0; in.is_damaged && is_flock <= 1; is_flock++) /* it may have been any */
+  /* A corrupt list could have held any lock, so treat the whole file as locked. */
+  for (int is_flock = 0; in.is_damaged && is_flock <= 1; is_flock++)
     add_part(list, (QfsLock){.mode = QFS_LOCK_EXCLUSIVE, .is_flock = is_flock}, 0, G_MAXINT64);
   return list;
 }

@@ -1,7 +1,9 @@
-/* lock_list.h - the locks of one host on one file: a GArray of QfsLock.
+/* lock_list.h - the locks that one host holds on one file, as a GArray of QfsLock.
  *
- * The ranges of one owner never overlap, and those of one mode never touch, as POSIX describes it
- * for fcntl(2). Pure functions.
+ * The ranges of one owner never overlap, and adjacent ranges with the same owner and mode are
+ * merged, as POSIX specifies for fcntl(2).
+ *
+ * Threading: the functions have no shared state.
  */
 #pragma once
 
@@ -9,15 +11,20 @@
 
 G_BEGIN_DECLS
 
+/* Creates an empty list of locks, which the caller owns. */
 GArray *etcd_lock_list_new(void);
-/* Puts `lock` in the place of what its owner has in its range. FALSE: the owner had nothing
- * there. */
+/* Replaces the locks that the owner of `lock` holds in its range with `lock`, or removes them if
+ * its mode is QFS_LOCK_NONE. Returns FALSE if the owner held no lock in that range. */
 gboolean etcd_lock_list_set(GArray *list, const QfsLock *lock);
-/* A lock that is in the way of `lock`, borrowed; NULL: none. `is_local`: both are of one host. */
+/* Returns a lock in `list` that conflicts with `lock` (borrowed), or NULL if there is none.
+ * `is_local` means that both come from the same host, in which case locks of the same owner do
+ * not conflict. */
 const QfsLock *etcd_lock_list_conflict(const GArray *list, const QfsLock *lock, gboolean is_local);
 
-/* Without owners and process ids, which mean nothing to other hosts. */
+/* Encodes a lock list for etcd. Owners and process IDs are omitted, because they mean nothing to
+ * other hosts. */
 GBytes *etcd_lock_list_encode(const GArray *list);
+/* Decodes a lock list. A corrupt value yields exclusive locks on the whole file. */
 GArray *etcd_lock_list_decode(GBytes *value);
 
 G_END_DECLS

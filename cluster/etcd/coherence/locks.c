@@ -1,14 +1,16 @@
-/* locks.c - see locks.h. */
+/* locks.c - publishes this host's file locks in etcd, and detects conflicting and lost locks. */
 #include "cluster/etcd/coherence/locks.h"
 #include "cluster/etcd/coherence/lock_list.h"
 #include "storage/broken.h"
 
 typedef struct {
   guint64 number;
-  GArray *held;       /* lock_list.h */
-  gboolean is_taking; /* a request has a commit under way */
-  EtcdCommit *commit; /* publishes `held` */
-  GList link;         /* in `unsettled`; data is NULL: not */
+  GArray *held;       /* This host's locks on the file (lock_list.h). */
+  gboolean is_taking; /* A request has a commit in flight that acquires a lock on the file. */
+  EtcdCommit *commit; /* The in-flight commit that publishes the held locks, or NULL. */
+  /* Link in the queue of files with unpublished lock changes. Its data is NULL while the file is
+   * not queued. */
+  GList link;
 } File;
 
 static void file_free(gpointer data) {
@@ -41,7 +43,7 @@ static const EtcdSlot *published(const EtcdLocks *locks, const File *file) {
   return etcd_mirror_find(session->mirror, etcd_session_key(session, table.text).text);
 }
 
-/* ---- conflicts, and lost locks ---- */
+/* ---- Conflicts and lost locks ---- */
 
 static gboolean find_conflict(const GArray *list, const QfsLock *wanted, gboolean is_local,
                               QfsLock *out) {
@@ -78,7 +80,8 @@ gboolean etcd_locks_is_lost(EtcdLocks *locks, guint64 number) {
 }
 
 guint etcd_locks_count_lost(EtcdLocks *locks) {
-  return g_hash_table_size(locks->lost); /* only this thread changes it */
+  /* No mutex is needed, because only this thread modifies the set. */
+  return g_hash_table_size(locks->lost);
 }
 
 static void lose(EtcdLocks *locks, File *file) {
@@ -115,9 +118,10 @@ void etcd_locks_follow(EtcdLocks *locks, const GArray *events) {
   }
 }
 
-/* ---- publishing ---- */
+/* ---- Publishing locks in etcd ---- */
 
-/* Takes `value` over; NULL: no locks. */
+/* Commits `value` as this host's encoded locks on a file, and takes ownership of it. A NULL
+ * value deletes the published locks. */
 static EtcdCommit *publish(EtcdLocks *locks, guint64 number, GBytes *value) {
   const EtcdSession *session = locks->commits->session;
   const EtcdKey table = etcd_table(ETCD_LOCKS, number);
@@ -147,7 +151,8 @@ static void settle(EtcdLocks *locks, File *file) {
     return;
   g_clear_pointer(&file->commit, etcd_commit_free);
   if (status == QFS_NO_SPACE)
-    etcd_session_end(session); /* the only way to release anything */
+    /* When etcd is full, ending the session is the only way to release a lock. */
+    etcd_session_end(session);
   const gboolean has_locks = file->held->len > 0 && !etcd_locks_is_lost(locks, file->number);
   g_autoptr(GBytes) value = has_locks ? etcd_lock_list_encode(file->held) : NULL;
   const EtcdSlot *slot = published(locks, file);
@@ -180,7 +185,7 @@ gboolean etcd_locks_are_published(const EtcdLocks *locks) {
   return TRUE;
 }
 
-/* ---- requests ---- */
+/* ---- Acquiring and releasing locks ---- */
 
 gboolean etcd_locks_are_settled(EtcdLocks *locks, guint64 number) {
   const File *file = file_of(locks, number);

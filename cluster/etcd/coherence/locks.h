@@ -1,17 +1,21 @@
-/* locks.h - flock(2) and fcntl(2) between hosts.
+/* locks.h - flock(2) and fcntl(2) locks that work across hosts.
  *
- * A host keeps the locks of its programs in memory, and publishes those of each file as one key
- * under its session.
+ * A host keeps the locks of its processes in memory. It publishes the locks on each file as one
+ * etcd key that is attached to its session.
  *
- * Invariants
- *  X1. A lock is granted when it is published. That commit compares that no host has published
- *      locks of the file since the mirror showed no conflict.
- *  X2. A new session publishes the locks again, and the host changes no file before that. With the
- *      guard (session.h L1) each change thus happens while the host has all its locks.
- *  X3. A lock is lost if another host took one that conflicts between the sessions, or if the
- *      mirror has missed commits of that time. It stays lost until it is released.
+ * Invariants:
+ * - X1. A lock is granted only once it is published. The publishing commit checks that no host
+ *   has published locks on the file since the mirror (the host's copy of the keys) showed no
+ *   conflict.
+ * - X2. A new session publishes the locks again, and the host changes no file until then. Every
+ *   commit also checks that its session is alive, so each change happens while the host holds
+ *   all its locks.
+ * - X3. A lock is lost if another host took a conflicting lock between two sessions of this
+ *   host, or if the mirror skipped commits from that period. The lock stays lost until it is
+ *   released.
  *
- * Threading: the thread of the environment; any thread may call etcd_locks_is_lost.
+ * Threading: any thread may call etcd_locks_is_lost. Only the environment's thread (env.h) may
+ * call the other functions. None of them blocks.
  */
 #pragma once
 
@@ -21,34 +25,47 @@ G_BEGIN_DECLS
 
 typedef struct {
   EtcdCommits *commits;
-  guint64 session_id; /* at the last step */
-  GHashTable *files;  /* number -> this host's locks on it */
-  GQueue unsettled;   /* files whose published locks may be other than those in memory */
+  guint64 session_id; /* The session ID at the last step, used to detect a new session. */
+  GHashTable *files;  /* Maps a file number to this host's locks on that file. */
+  GQueue unsettled;   /* Files whose locks in etcd may differ from the locks in memory. */
   GMutex lock;
-  GHashTable *lost; /* lock: numbers */
+  GHashTable *lost; /* Numbers of the files on which a lock was lost. Protected by `lock`. */
 } EtcdLocks;
 
+/* These functions initialize an empty lock table, which borrows `commits`, and free its memory. */
 void etcd_locks_init(EtcdLocks *locks, EtcdCommits *commits);
 void etcd_locks_clear(EtcdLocks *locks);
-/* X3. The mirror has applied `events`; NULL: it has missed commits. */
+/* Checks whether this host has lost any locks after the mirror has applied `events`. `events` is
+ * NULL if the mirror has skipped commits. */
 void etcd_locks_follow(EtcdLocks *locks, const GArray *events);
+/* Publishes pending lock changes, and publishes all locks again after a new session has begun. */
 void etcd_locks_step(EtcdLocks *locks);
 
-/* Is a lock of this host, or one in the mirror, in the way of `wanted`? Then it is *out. */
+/* Returns TRUE if a lock of this host, or another host's lock in the mirror, conflicts with
+ * `wanted`. The conflicting lock is stored in *out. */
 gboolean etcd_locks_conflict(EtcdLocks *locks, guint64 number, const QfsLock *wanted, QfsLock *out);
-/* Are all releases on the file published? And is no lock being taken either? */
+/* Returns TRUE if all of this host's lock releases on the file have been published in etcd. */
 gboolean etcd_locks_are_settled(EtcdLocks *locks, guint64 number);
+/* Returns TRUE if all lock releases on the file are published and no other request is acquiring
+ * a lock on it. */
 gboolean etcd_locks_may_take(EtcdLocks *locks, guint64 number);
-/* X1. Needs that, no conflict, and etcd_session_may_write. The caller awaits and frees
- * the commit, and then calls etcd_locks_end_taking; `granted` is NULL unless it grants the lock. */
+/* Sends the commit that publishes the lock `wanted`. There must be no conflicting lock, and
+ * etcd_locks_may_take and etcd_session_may_write must be TRUE. The caller awaits and frees the
+ * commit, and then calls etcd_locks_end_taking. */
 EtcdCommit *etcd_locks_begin_taking(EtcdLocks *locks, guint64 number, const QfsLock *wanted);
+/* Finishes an attempt to acquire a lock. `granted` is the lock that was acquired, or NULL if the
+ * attempt failed. */
 void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *granted);
-/* Releases what the owner of `range` has in it. FALSE: it had nothing. */
+/* Releases the locks that the owner of `range` holds in that range. Returns FALSE if it held
+ * none. */
 gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *range);
 
-/* X2. Has the present session all locks that are not lost? */
+/* Returns TRUE if the current session has published locks for every file that this host has
+ * locked. The host must not change any file until then. */
 gboolean etcd_locks_are_published(const EtcdLocks *locks);
+/* Returns TRUE if this host has lost a lock on the file with the given number. */
 gboolean etcd_locks_is_lost(EtcdLocks *locks, guint64 number);
+/* Returns the number of files on which this host has lost a lock. */
 guint etcd_locks_count_lost(EtcdLocks *locks);
 
 G_END_DECLS

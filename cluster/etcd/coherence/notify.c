@@ -1,7 +1,8 @@
-/* notify.c - see notify.h.
+/* notify.c - encodes the note that describes a commit, and notifies the listener and the
+ * watcher.
  *
- * A note is: the QfsForeignKind; the number of directories; key and record of each;
- * then, to its end, kind, key and former key of each event.
+ * A note contains the QfsForeignKind, the number of directories, and the key and record of each
+ * directory. The rest of the note is the kind, key and previous key of each event.
  */
 #include "cluster/etcd/coherence/notify.h"
 #include "cluster/etcd/log/mirror.h"
@@ -32,9 +33,10 @@ GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
   return etcd_seal(out);
 }
 
-/* ---- the listener ---- */
+/* ---- Notifying the listener ---- */
 
-/* FALSE: a record is damaged. */
+/* Decodes the old and new records of the changed directory entry `entry` into `write`. Returns
+ * FALSE if a record is corrupt. */
 static gboolean read_write(const GArray *events, const EtcdRow *entry, QfsForeignWrite *write) {
   const char *key = write->key = etcd_key_file(entry->key);
   const EtcdRow *tail = etcd_event_of(events, etcd_file_key(ETCD_TAILS, key).text);
@@ -74,7 +76,7 @@ void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GByt
     audience->listener((const QfsForeignWrite *)writes->data, writes->len, audience->user_data);
 }
 
-/* ---- the watcher ---- */
+/* ---- Notifying the watcher ---- */
 
 static GPtrArray *read_directories(EtcdReader *in) {
   GPtrArray *directories = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
@@ -99,7 +101,7 @@ static QfsRecord *written_at(const GArray *events, const char *key) {
 
 void etcd_tell_watcher(const EtcdAudience *audience, const GArray *events, GBytes *note) {
   EtcdReader in = etcd_reader(note);
-  etcd_read_number(&in); /* for the listener */
+  etcd_read_number(&in); /* Skip the QfsForeignKind, which only the listener needs. */
   g_autoptr(GPtrArray) directories = read_directories(&in);
   while (etcd_has_more(&in)) {
     const QfsChangeKind kind = (QfsChangeKind)etcd_read_number(&in);

@@ -1,7 +1,12 @@
-/* notify.h - turns the events of a commit into what the listener and the watcher are told.
+/* notify.h - converts the watch events of a commit into notifications for the listener and the
+ * watcher.
  *
- * The events show what the keys were and are. The writer adds a note: what the change means, and
- * the directories above it, which other hosts need to spell its path. Pure functions.
+ * The listener invalidates caches (cluster/multihost.h), and the watcher receives the change
+ * feed (cluster/change_feed.h). etcd's events contain only the old and new values of keys. The
+ * writer therefore attaches a note to each commit, which gives the kind of change and the
+ * ancestor directories that other hosts need to build its path.
+ *
+ * Threading: the functions have no shared state, and run the callbacks in the calling thread.
  */
 #pragma once
 
@@ -15,11 +20,15 @@ typedef struct {
   gpointer user_data;
 } EtcdAudience;
 
-/* The note of a decision; `directories` has QfsRecord. */
+/* Encodes the note that describes a rule's decision to other hosts. `directories` holds the
+ * QfsRecord of each ancestor directory. */
 GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories);
 
-/* `events` has EtcdRow. NULL tells the listener that changes were missed. */
+/* Reports the changed records in `events`, an array of EtcdRow, to the listener. If `events` is
+ * NULL or a record is corrupt, reports that changes were missed. `note` may be NULL. */
 void etcd_tell_listener(const EtcdAudience *audience, const GArray *events, GBytes *note);
+/* Calls the watcher for each change listed in a commit's `note`, taking the records from
+ * `events`. */
 void etcd_tell_watcher(const EtcdAudience *audience, const GArray *events, GBytes *note);
 
 G_END_DECLS

@@ -1,12 +1,16 @@
-/* read_leases.c - see read_leases.h. */
+/* read_leases.c - acquires, uses and returns read leases, and acknowledges the commits of other
+ * hosts. */
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
 
-#define LEASES_MAX 4096 /* reads in further directories are confirmed one by one */
+/* Maximum number of read leases per host. Reads in further directories are each confirmed with
+ * etcd. */
+#define LEASES_MAX 4096
 #define PROMISE_US G_USEC_PER_SEC
 #define SWEEP_US (G_USEC_PER_SEC / 2)
-/* A lease goes back after so long without a read; sooner, if it makes another host wait. */
+/* A read lease is returned after it has been unused for this long. The shorter limit applies if
+ * the lease delays another host's write. */
 #define UNUSED_US (60 * G_USEC_PER_SEC)
 #define UNUSED_IN_THE_WAY_US (2 * G_USEC_PER_SEC)
 #define LONG_LISTING 200
@@ -15,11 +19,13 @@
 
 typedef struct {
   guint64 directory;
-  gint64 revision; /* of its key; 0: the mirror has none */
+  gint64 revision; /* Revision of the lease's etcd key, or 0 if the mirror has no such key. */
   gboolean is_ending;
-  gint64 used_us;  /* the last read; promises end PROMISE_US later */
-  gint64 first_us; /* `since_us` of the first read */
-  gint64 ask_us;   /* it is not asked for again until then */
+  /* Time of the last read under the lease. The kernel may cache the result for PROMISE_US
+   * longer. */
+  gint64 used_us;
+  gint64 first_us; /* Start time of the first system call that read in the directory. */
+  gint64 ask_us;   /* Earliest time for the next request to acquire or return the lease. */
 } Lease;
 
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session) {
@@ -41,7 +47,8 @@ static EtcdIo *io_of(const EtcdReadLeases *leases) {
   return leases->session->mirror->io;
 }
 
-/* The root's record counts as in the root. The store's own keys share the number 0. */
+/* Returns the number of the directory whose read lease covers `key`. The root's own record
+ * counts as part of the root, and all internal keys share the number 0. */
 static guint64 directory_of(const char *key) {
   return *key == '\0' ? QFS_ROOT_NUMBER : qfs_key_dir(key);
 }
@@ -67,9 +74,10 @@ static Lease *lease_locked(EtcdReadLeases *leases, guint64 directory) {
   return lease;
 }
 
-/* ---- reading under them ---- */
+/* ---- Reading under a lease ---- */
 
-/* How long the lease on `key` certainly lasts; not positive: there is none. */
+/* Marks the read lease that covers `key` as used, and returns the number of microseconds for
+ * which it is guaranteed to last. The result is zero or negative if there is no valid lease. */
 static gint64 use_locked(EtcdReadLeases *leases, const char *key, gint64 now_us) {
   const guint64 directory = directory_of(key);
   Lease *lease = g_hash_table_lookup(leases->leases, &directory);
@@ -116,7 +124,7 @@ void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int de
   g_mutex_unlock(&leases->lock);
 }
 
-/* ---- taking them, and giving them back ---- */
+/* ---- Acquiring and returning leases ---- */
 
 static void ask(EtcdReadLeases *leases, guint64 directory) {
   EtcdTxn *txn = etcd_txn_new();
@@ -126,7 +134,7 @@ static void ask(EtcdReadLeases *leases, guint64 directory) {
   etcd_post(io_of(leases), txn);
 }
 
-/* `since_us` 0: without waiting for a second read. */
+/* A `since_us` of 0 requests the lease immediately, without waiting for a second read. */
 void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 since_us) {
   const guint64 directory = directory_of(key);
   const gint64 now_us = etcd_now_us(io_of(leases));
@@ -158,7 +166,8 @@ void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guin
   etcd_read_leases_note_read(leases, key, 0);
 }
 
-/* The comparison keeps a late request from ending a later lease. */
+/* Returns a read lease by deleting its key. The revision check prevents a delayed request from
+ * deleting a newer lease. */
 static void give_back(EtcdReadLeases *leases, const Lease *lease) {
   const EtcdKey key = key_of(leases, lease->directory);
   EtcdTxn *txn = etcd_txn_new();
@@ -175,7 +184,8 @@ static void look_up_locked(EtcdReadLeases *leases, Lease *lease) {
   lease->revision = revision;
 }
 
-/* TRUE: the lease is to be forgotten. */
+/* Returns a read lease to etcd if it is no longer wanted. The result is TRUE if the lease's
+ * entry should be removed from the hash table. */
 static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) {
   EtcdReadLeases *leases = data;
   Lease *lease = value;
@@ -186,13 +196,14 @@ static gboolean sweep_locked(gpointer directory, gpointer value, gpointer data) 
   if (lease->revision == 0)
     return is_unwanted;
   lease->is_ending |= is_unwanted;
-  if (lease->is_ending && now_us >= lease->used_us + PROMISE_US && /* D4 */
+  /* Wait until the kernel's cache expires. */
+  if (lease->is_ending && now_us >= lease->used_us + PROMISE_US &&
       etcd_is_due(io_of(leases), &lease->ask_us, 5 * G_USEC_PER_SEC))
     give_back(leases, lease);
   return FALSE;
 }
 
-/* ---- acknowledging ---- */
+/* ---- Acknowledging commits ---- */
 
 gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session) {
   const EtcdSlot *ack = etcd_mirror_find(mirror, etcd_key(ETCD_ACKS, session).text);
@@ -205,7 +216,9 @@ static void owe(EtcdReadLeases *leases) {
   leases->owed = leases->session->mirror->applied;
 }
 
-/* After a snapshot of the mirror, and for visibility.h V3. */
+/* Refreshes this host's read leases from the mirror and, if there are any, schedules an
+ * acknowledgement. This is needed after the mirror was reloaded, and when a host writes its
+ * guard key, since that host may have missed commits in any directory. */
 static void owe_for_all_locked(EtcdReadLeases *leases) {
   ETCD_FOR_EACH (slot, leases->session->mirror, ETCD_READ_LEASES) {
     if (etcd_session_of(slot->key) != leases->session->id)
@@ -238,7 +251,8 @@ void etcd_read_leases_follow(EtcdReadLeases *leases, const GArray *events, gbool
   g_mutex_unlock(&leases->lock);
 }
 
-/* The comparison keeps a late request from taking a later acknowledgement back. */
+/* Acknowledges all commits that the mirror has applied. The value check prevents a delayed
+ * request from overwriting a newer acknowledgement. */
 static void send_ack(EtcdReadLeases *leases) {
   const EtcdKey key = etcd_session_key(leases->session, ETCD_ACKS);
   EtcdTxn *txn = etcd_txn_new();
@@ -251,7 +265,8 @@ static void send_ack(EtcdReadLeases *leases) {
 static void acknowledge(EtcdReadLeases *leases) {
   const EtcdReply *reply = etcd_await(&leases->ack);
   if (reply != NULL && reply->outcome != ETCD_OK) {
-    etcd_session_end(leases->session); /* then others need not wait */
+    /* End the session, so that other hosts need not wait for this one. */
+    etcd_session_end(leases->session);
   } else if (reply != NULL) {
     leases->owed = leases->owed > leases->sent ? leases->owed : 0;
     leases->owed_us = etcd_now_us(io_of(leases));

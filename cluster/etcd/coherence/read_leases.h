@@ -1,16 +1,22 @@
-/* read_leases.h - this host's leases on directories, under which it reads without asking.
+/* read_leases.h - this host's read leases on directories, which let it read from its cache
+ * without contacting etcd.
  *
- * Source: Gray and Cheriton, "Leases", 1989; the caches of Chubby. visibility.h is the other side.
+ * In return, the host must acknowledge each commit by another host in a leased directory.
+ * visibility.h describes how the other hosts wait for that. Source: Gray and Cheriton, "Leases",
+ * 1989, and the caches of Chubby.
  *
- * Invariants
- *  D1. A read lease counts from when the mirror shows it, and only while the session is valid by
- *      this host's clock (session.h L3).
- *  D2. The host acknowledges a commit only after it has told the listener.
- *  D3. A read lease does not cover a key that this host is writing: others may show that write
- *      before this host has heard of it.
- *  D4. The host gives a read lease back only when all that it has promised to the kernel is over.
+ * Invariants:
+ * - D1. A read lease is effective once the mirror (the host's copy of the keys) shows it, and
+ *   only while the session is valid according to this host's clock.
+ * - D2. The host acknowledges a commit only after it has notified the listener, which
+ *   invalidates the caches.
+ * - D3. A read lease does not cover a key that this host is writing, because other hosts may
+ *   show that write before this host learns of its success.
+ * - D4. The host returns a read lease only after all cache timeouts that it gave the kernel
+ *   under that lease have expired.
  *
- * Threading: the thread of the environment; any thread may call etcd_read_leases_current_us.
+ * Threading: any thread may call etcd_read_leases_current_us. Only the environment's thread
+ * (env.h) may call the other functions. None of them blocks.
  */
 #pragma once
 
@@ -20,42 +26,56 @@ G_BEGIN_DECLS
 
 typedef struct {
   EtcdSession *session;
-  guint64 session_id; /* under which the leases were taken */
-  guint snapshots;    /* of the mirror, at the last step */
-  gint64 owed;        /* a revision that is to be acknowledged; 0: none */
-  gint64 owed_us;     /* since when no acknowledgement has arrived */
-  gint64 sent;        /* the revision in `ack` */
+  guint64 session_id; /* The session under which the read leases were taken. */
+  guint snapshots;    /* The mirror's reload count at the last step. */
+  gint64 owed; /* A revision that this host still has to acknowledge, or 0 if there is none. */
+  /* Time since which an acknowledgement has been pending without one reaching etcd. */
+  gint64 owed_us;
+  gint64 sent; /* The revision in the acknowledgement that is in flight. */
   EtcdFuture *ack;
   gint64 wanted_until_us, sweep_us;
 
   GMutex lock;
-  GHashTable *leases;  /* lock: number of a directory -> its lease */
-  GHashTable *writing; /* lock: key -> count */
+  GHashTable *leases; /* Maps a directory number to its read lease. Protected by `lock`. */
+  /* Maps a key to the number of this host's in-flight writes of it. Protected by `lock`. */
+  GHashTable *writing;
 } EtcdReadLeases;
 
+/* These functions initialize an empty set of read leases, which borrows `session`, and free its
+ * memory. */
 void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session);
 void etcd_read_leases_clear(EtcdReadLeases *leases);
-/* D2. The listener was told of `events`; `is_own`: a request of this session made them. */
+/* Updates the read leases from `events`, and schedules an acknowledgement if one is needed. The
+ * listener must already have been notified of the events. `is_own` means that a request of this
+ * session caused them. */
 void etcd_read_leases_follow(EtcdReadLeases *leases, const GArray *events, gboolean is_own);
+/* Sends pending acknowledgements, and returns read leases that are no longer used. */
 void etcd_read_leases_step(EtcdReadLeases *leases);
-/* Have others waited for a whole lease for this host to acknowledge? */
+/* Returns TRUE if other hosts have waited a whole lease period for an acknowledgement from this
+ * host. */
 gboolean etcd_read_leases_are_overdue(const EtcdReadLeases *leases);
 
-/* A system call of `since_us` reads `key`. The second one in a directory takes the lease. */
+/* Records a read of `key` by a system call that began at `since_us`. The second system call that
+ * reads in a directory requests a read lease on it. */
 void etcd_read_leases_note_read(EtcdReadLeases *leases, const char *key, gint64 since_us);
-/* A listing has found `names` names, `key` among them. After a long one each name is likely to be
- * looked at, so the host takes leases for a while even without the option. */
+/* Records a directory listing that returned `names` entries, one of which is `key`. A long
+ * listing is usually followed by a lookup of each name, so the host then takes read leases for a
+ * while even if the mount option is off. */
 void etcd_read_leases_note_listing(EtcdReadLeases *leases, const char *key, guint names);
-/* D3. `delta` is 1 before a write of `key` is sent, and -1 when its outcome was reported. */
+/* Counts this host's in-flight writes of `key`, during which no read lease covers the key. Pass
+ * a `delta` of 1 before sending a write, and -1 after reporting its outcome. */
 void etcd_read_leases_note_write(EtcdReadLeases *leases, const char *key, int delta);
 
+/* Returns TRUE if a valid read lease covers `key`, and marks that lease as recently used. */
 gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key);
-/* As QfsEngineOps.current_us. */
+/* Returns the number of microseconds for which the cached state of `key` stays valid, or a
+ * negative number if it must be revalidated. See QfsEngineOps.current_us. */
 gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint64 since_us);
 
-/* Does the event change a name? Then *out is the directory whose lease covers it. */
+/* Returns TRUE if the event changes a directory entry or a tombstone. *out is then the number of
+ * the directory whose read lease covers that name. */
 gboolean etcd_event_directory(const EtcdRow *event, guint64 *out);
-/* The revision up to which a session has acknowledged commits. */
+/* Returns the revision up to which a session has acknowledged commits. */
 gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session);
 
 G_END_DECLS

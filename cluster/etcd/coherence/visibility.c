@@ -1,4 +1,4 @@
-/* visibility.c - see visibility.h. */
+/* visibility.c - queues each commit until the hosts with read leases have acknowledged it. */
 #include "cluster/etcd/coherence/visibility.h"
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/protocol/codec.h"
@@ -6,7 +6,9 @@
 
 typedef struct {
   gint64 revision, since_us;
-  GArray *events; /* NULL: V3, for all commits up to `revision` */
+  /* The commit's watch events, or NULL if this entry stands for all skipped commits up to
+   * `revision`. */
+  GArray *events;
   guint64 writer;
   GBytes *note;
 } Hidden;
@@ -43,7 +45,8 @@ void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdH
   g_queue_push_tail(&visibility->hidden, hidden);
 }
 
-/* A session with a read lease in `table` that has not acknowledged the commit; 0: none. */
+/* Returns a session that has a read lease under the prefix `table` and still has to acknowledge
+ * the commit, or 0 if there is none. */
 static guint64 awaited_in(const EtcdVisibility *visibility, const Hidden *hidden,
                           const char *table) {
   const EtcdMirror *mirror = visibility->session->mirror;

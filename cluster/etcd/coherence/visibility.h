@@ -1,15 +1,22 @@
-/* visibility.h - when a commit may be shown: after all hosts with a read lease have forgotten.
+/* visibility.h - hides a commit until all hosts with a read lease on it have invalidated their
+ * caches.
  *
- * Invariants
- *  V1. A commit is visible when all earlier ones are, and each host that had a read lease on one of
- *      its directories has acknowledged it, or has lost that lease. The host whose
- *      request made it need not acknowledge it (read_leases.h D3).
- *  V2. No answer and no event shows a commit before it is visible. That holds for readers as for
- *      the writer; else one host would show the new version, and then another one the old.
- *  V3. A host that has missed commits does not know their directories. It puts its guard, and each
- *      host with any read lease acknowledges that.
+ * Each host computes visibility from its own mirror (its copy of the keys).
  *
- * Each host works this out from its own mirror. Threading: the thread of the environment.
+ * Invariants:
+ * - V1. A commit is visible when all earlier commits are visible, and every host that had a read
+ *   lease on one of its directories has acknowledged it or lost that lease. The host whose
+ *   request made the commit need not acknowledge it, because a read lease does not cover the
+ *   host's own writes.
+ * - V2. No answer and no event reveals a commit before it is visible. This applies to readers as
+ *   well as to the writer. Otherwise one host could show the new version, and another host could
+ *   show the old one afterwards.
+ * - V3. A host whose mirror has skipped commits does not know which directories they changed. It
+ *   rewrites its guard key (session.h), and every host with any read lease acknowledges that
+ *   write.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -21,20 +28,26 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdSession *session;
   const EtcdAudience *audience;
-  GQueue hidden; /* commits that are not visible yet, the oldest first */
+  GQueue hidden; /* Commits that are not visible yet, oldest first. */
 } EtcdVisibility;
 
-/* The session whose request made the commit; 0: none did, as of the collector's commits. */
+/* Returns the session whose file system request made the commit, or 0 for other commits, such as
+ * those of garbage collection. */
 guint64 etcd_requester_of(const EtcdHead *head);
 
+/* Frees the queue of commits that are not visible yet. */
 void etcd_visibility_clear(EtcdVisibility *visibility);
-/* The mirror has applied `events`, which put `head`. NULL: it has missed commits. */
+/* Queues a commit that the mirror has applied until it becomes visible. `events` are its watch
+ * events and `head` is its value of ETCD_HEAD. `events` is NULL if the mirror has skipped
+ * commits. */
 void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdHead *head);
-/* Tells the watcher of commits that have become visible. */
+/* Notifies the watcher of commits that have become visible. */
 void etcd_visibility_step(EtcdVisibility *visibility);
-/* Are all commits up to `revision`, which the mirror has applied, visible? */
+/* Returns TRUE if all commits up to `revision` are visible. The mirror must have applied that
+ * revision. */
 gboolean etcd_is_visible(const EtcdVisibility *visibility, gint64 revision);
-/* The session for which a commit has waited for over a second; 0: none. */
+/* Returns the session whose acknowledgement a commit has awaited for more than a second, or 0 if
+ * there is none. */
 guint64 etcd_visibility_awaited(const EtcdVisibility *visibility);
 
 G_END_DECLS

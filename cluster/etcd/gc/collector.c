@@ -1,4 +1,5 @@
-/* collector.c - see collector.h. */
+/* collector.c - schedules the removal of garbage and tombstones, and the compaction of etcd's
+ * history. */
 #include "cluster/etcd/gc/collector.h"
 #include "cluster/etcd/gc/disposal.h"
 #include "storage/broken.h"
@@ -6,12 +7,14 @@
 #define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
 #define ROUNDS_PER_DELAY 4
 #define DISPOSALS_AT_ONCE 8
-#define DELAY_BY_COMMAND_S 3 /* several times what a pin needs */
+/* Garbage delay for a collection started by a command. It is several times as long as a host
+ * needs to publish a pin. */
+#define DELAY_BY_COMMAND_S 3
 #define TIGHT_HISTORY_S 2
 
 typedef struct {
   gint64 revision, since_us;
-  guint rounds; /* that found it unused since then */
+  guint rounds; /* Number of later collection rounds that also found the item unused. */
 } Unused;
 
 static GHashTable *unused_new(void) {
@@ -42,7 +45,8 @@ void etcd_collector_clear(EtcdCollector *collector) {
   etcd_drop(&collector->compaction);
 }
 
-/* A full etcd gives no seats. */
+/* Returns TRUE if this host should collect garbage, because it has the lowest clock ID or
+ * received a command. If no host has a session because etcd is full, every host collects. */
 static gboolean is_on_duty(const EtcdCollector *collector) {
   const EtcdSession *session = collector->commits->session;
   const EtcdSlot *first = etcd_mirror_next(session->mirror, ETCD_SEATS, NULL);
@@ -50,7 +54,7 @@ static gboolean is_on_duty(const EtcdCollector *collector) {
          (first != NULL ? etcd_session_of(first->key) == session->id : session->full_us != 0);
 }
 
-/* ---- garbage ---- */
+/* ---- Collecting garbage ---- */
 
 static gint64 delay_us(const EtcdCollector *collector) {
   const guint delay_s = collector->config->etcd.garbage_delay_s;
@@ -66,7 +70,8 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
                             ? (Unused){before->revision, before->since_us, before->rounds + 1}
                             : (Unused){row->revision, now_us, 0};
   g_hash_table_insert(collector->unused, g_strdup(row->key), g_memdup2(&unused, sizeof unused));
-  /* While the machine stands still no reader can tell its pin, and no round passes. */
+  /* Require several collection rounds as well as elapsed time. While the machine is paused, time
+   * passes but readers cannot publish their pins. */
   if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
       BROKEN(etcd_garbage_at_once))
     g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
@@ -89,7 +94,8 @@ static void begin_round(EtcdCollector *collector) {
 
 static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
   if (!collector->is_in_round && !on_duty)
-    g_hash_table_remove_all(collector->unused_before); /* it may be in use meanwhile */
+    /* Forget which items were unused, since they may be used while this host is not collecting. */
+    g_hash_table_remove_all(collector->unused_before);
   else if (!collector->is_in_round && etcd_now_us(io_of(collector)) >= collector->round_us)
     begin_round(collector);
   if (!collector->is_in_round)
@@ -105,9 +111,9 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
     end_round(collector);
 }
 
-/* ---- history ---- */
+/* ---- Compacting etcd's history ---- */
 
-/* Compacts up to the revision that was the newest one a period ago. */
+/* Compacts etcd's history up to the revision that was current one compaction period ago. */
 static void compact(EtcdCollector *collector, gboolean is_tight) {
   EtcdIo *io = io_of(collector);
   const guint period_s = collector->config->etcd.compact_s;
@@ -128,11 +134,12 @@ static void compact(EtcdCollector *collector, gboolean is_tight) {
   collector->marked_us = etcd_now_us(io);
 }
 
-/* ---- all of it ---- */
+/* ---- Commands, scheduling and status ---- */
 
 void etcd_collector_command(EtcdCollector *collector) {
   collector->command.is_running = TRUE;
-  collector->command.rounds_left = ROUNDS_PER_DELAY + 2; /* a pin takes one to go */
+  /* The count includes a round in which released pins disappear. */
+  collector->command.rounds_left = ROUNDS_PER_DELAY + 2;
   collector->command.pieces_before = collector->pieces;
   collector->command.tombstones_before = collector->tombstones.removed;
   collector->round_us = 0;

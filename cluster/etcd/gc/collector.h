@@ -1,12 +1,16 @@
-/* collector.h - when garbage, tombstones and etcd's history go.
+/* collector.h - decides when unused data, old tombstones and etcd's history are removed.
  *
- * The host with the lowest seat collects; any host does by command. Two at once do no harm.
+ * The host with the lowest clock ID (its seat, see schema.h) collects periodically, and any host
+ * collects on command. It is safe for two hosts to collect concurrently. Work that fails is
+ * retried in a later round.
  *
- * Invariant
- *  G1. Garbage goes when this host has seen it unused for `garbage_delay_s`, by its own clock. So
- *      readers on other hosts finish, or have the time to pin it (values/pins.h).
+ * Invariant:
+ * - G1. Garbage is deleted only after this host has seen it unused for `garbage_delay_s`,
+ *   measured by its own clock. Readers on other hosts thus have time to finish or to pin the
+ *   data (values/pins.h).
  *
- * Threading: the thread of the environment.
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -19,18 +23,20 @@ typedef struct {
   EtcdCommits *commits;
   const QfsEngineConfig *config;
 
-  /* garbage, in rounds */
+  /* State of the periodic rounds that scan the list of garbage. */
   EtcdScan scan;
   gboolean is_in_round;
   gint64 round_us;
-  GHashTable *unused, *unused_before; /* key -> since when; by this round, and by the last one */
+  /* Map each garbage key to the time since which it has been unused, for the current round and
+   * for the previous round. */
+  GHashTable *unused, *unused_before;
   GPtrArray *disposals;
   guint64 pieces;
 
   EtcdTombstones tombstones;
   gint64 tombstones_us;
 
-  /* history */
+  /* State of the compaction of etcd's history. */
   gint64 marked_revision, marked_us;
   EtcdFuture *compaction;
   guint64 compactions;
@@ -44,13 +50,18 @@ typedef struct {
   } command;
 } EtcdCollector;
 
+/* These functions initialize a collector, which borrows `commits` and `config`, and free its
+ * memory. */
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const QfsEngineConfig *config);
 void etcd_collector_clear(EtcdCollector *collector);
-/* `is_tight` as in etcd_host_tick. */
+/* Advances garbage collection. `is_tight` means that etcd uses more than half of its quota, so
+ * its history should be compacted early. */
 void etcd_collector_step(EtcdCollector *collector, gboolean is_tight);
-/* QFS_REQUEST_GC: tombstones of any age go, and garbage after the shortest delay. */
+/* Starts a collection for QFS_REQUEST_GC. It removes tombstones of any age, and other garbage
+ * after a delay of at most a few seconds. */
 void etcd_collector_command(EtcdCollector *collector);
+/* Fills in the garbage collection and compaction fields of `status`. */
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status);
 
 G_END_DECLS

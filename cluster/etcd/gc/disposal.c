@@ -1,4 +1,8 @@
-/* disposal.c - see disposal.h. A failed request ends the disposal: the next round begins anew. */
+/* disposal.c - deletes one item of garbage: replaced blobs, an object, an unlinked file, or the
+ * unused blobs of an ended session.
+ *
+ * A failed request aborts the deletion, and the next collection round starts it again.
+ */
 #include "cluster/etcd/gc/disposal.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
@@ -8,7 +12,8 @@
 #define REGIONS_AT_ONCE 16
 #define DELETES_AT_ONCE 4
 
-/* Goes on after `reply` (NULL: nothing was asked), when all `doomed` pieces are deleted. */
+/* The next step of a deletion. It runs when `reply` has arrived and all blobs queued for
+ * deletion are gone. `reply` is NULL if the previous step sent no request. */
 typedef void (*Next)(EtcdDisposal *disposal, const EtcdReply *reply);
 
 struct EtcdDisposal {
@@ -17,14 +22,15 @@ struct EtcdDisposal {
   EtcdKey key;
   gint64 revision;
   guint64 *pieces;
-  Next next; /* NULL: it is over */
+  Next next; /* The next step, or NULL when the deletion has ended. */
   EtcdFuture *future;
-  GPtrArray *doomed; /* names */
+  GPtrArray *doomed; /* Names of the blobs that are queued for deletion. */
   EtcdFuture *deletes[DELETES_AT_ONCE];
 
-  char *last;         /* the last region, or the last piece, that was listed */
-  GPtrArray *listed;  /* of a session: pieces that are still to be looked at */
-  gboolean in_bucket; /* of a session */
+  char *last; /* The last region key or blob name listed, after which the next page starts. */
+  /* Listed blobs of an ended session that have not been checked for references yet. */
+  GPtrArray *listed;
+  gboolean in_bucket; /* The ended session stored its blobs in the object store. */
 };
 
 static void ask(EtcdDisposal *disposal, EtcdTxn *txn, Next next) {
@@ -46,7 +52,7 @@ static void remove_key(EtcdDisposal *disposal, const EtcdReply *reply) {
   ask(disposal, txn, stop);
 }
 
-/* ---- who uses it ---- */
+/* ---- Checking whether garbage is still in use ---- */
 
 static EtcdKey pins_of(const char *key) {
   return etcd_object_table(ETCD_PINS,
@@ -78,7 +84,7 @@ static EtcdTxn *if_unused(const EtcdDisposal *disposal) {
   return txn;
 }
 
-/* ---- replaced pieces ---- */
+/* ---- Deleting blobs that a write replaced ---- */
 
 static void doom_replaced(EtcdDisposal *disposal, const EtcdReply *reply) {
   etcd_piece_list_read(etcd_row(reply, 0, 0)->value,
@@ -86,7 +92,7 @@ static void doom_replaced(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->next = remove_key;
 }
 
-/* ---- an object ---- */
+/* ---- Deleting an object ---- */
 
 static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply);
 
@@ -106,7 +112,9 @@ static void doom_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->next = etcd_row(reply, 0, 0) != NULL ? next_regions : remove_key;
 }
 
-/* Without its key in ETCD_OBJECTS nobody can take the object into use again. */
+/* Deletes the regions processed so far and reads the next page of the object's regions. The
+ * first call deletes the object's key in ETCD_OBJECTS, so that no host can start to use the
+ * object again. */
 static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
   const QfsObjectId object = etcd_key_object(ETCD_GARBAGE_OBJECTS, disposal->key.text);
   const EtcdKey table = etcd_object_table(ETCD_REGIONS, object);
@@ -120,7 +128,7 @@ static void next_regions(EtcdDisposal *disposal, const EtcdReply *reply) {
   ask(disposal, txn, doom_regions);
 }
 
-/* ---- a file without a name ---- */
+/* ---- Deleting a file that has no name ---- */
 
 static EtcdKey orphan_key(const EtcdDisposal *disposal, const char *table) {
   g_autofree char *key =
@@ -129,7 +137,8 @@ static EtcdKey orphan_key(const EtcdDisposal *disposal, const char *table) {
   return etcd_file_key(table, key);
 }
 
-/* The next round shows whether the commit was made. */
+/* Commits the deletion of an unlinked file, and lists its object as garbage. The outcome is not
+ * checked, because the next collection round retries if the commit failed. */
 static void remove_orphan(EtcdDisposal *disposal, const EtcdReply *reply) {
   if (!etcd_session_may_write(disposal->commits->session))
     return;
@@ -150,7 +159,7 @@ static void remove_orphan(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->next = stop;
 }
 
-/* ---- a session that has ended ---- */
+/* ---- Deleting the unused blobs of an ended session ---- */
 
 static void next_pieces(EtcdDisposal *disposal, const EtcdReply *reply);
 
@@ -193,7 +202,7 @@ static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->next = BROKEN(etcd_session_not_swept) ? remove_key : next_pieces;
 }
 
-/* ---- steps ---- */
+/* ---- Starting and advancing a deletion ---- */
 
 static void read_first(EtcdDisposal *disposal, const char *key, Next next) {
   EtcdTxn *txn = if_unused(disposal);
@@ -230,7 +239,7 @@ void etcd_disposal_free(gpointer data) {
   g_free(disposal);
 }
 
-/* TRUE: none is left. */
+/* Deletes the queued blobs, a few at a time. Returns TRUE when none is left. */
 static gboolean delete_doomed(EtcdDisposal *disposal) {
   gboolean are_gone = TRUE;
   for (guint i = 0; i < DELETES_AT_ONCE; i++) {

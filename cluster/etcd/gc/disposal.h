@@ -1,9 +1,14 @@
-/* disposal.h - removes what one key of ETCD_GARBAGE stands for, and at last that key.
+/* disposal.h - deletes the data that one key under ETCD_GARBAGE refers to, and then the key
+ * itself.
  *
- * Each step may be repeated, by any host and by two at once. An object, and a file without a name,
- * can come back into use; so their removal compares that the key is unchanged and not pinned.
+ * Every step is safe to repeat, on any host and concurrently. An object or an unlinked file can
+ * come back into use, so the transactions that delete one check that its garbage key is
+ * unchanged and that it is not pinned.
  *
- * Threading: the thread of the environment.
+ * Errors: a failed request leaves the garbage key in place for a later collection round.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -13,13 +18,16 @@ G_BEGIN_DECLS
 
 typedef struct EtcdDisposal EtcdDisposal;
 
-/* Does a host use it, as far as the mirror shows? */
+/* Returns TRUE if the mirror shows that the item with this garbage key is still in use, because
+ * it is pinned or is a live session. */
 gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key);
 
-/* `revision` is that of the key. *pieces counts those that are deleted. */
+/* Starts deleting the item with the garbage key `key`, whose mod_revision is `revision`. *pieces
+ * is incremented for each deleted blob. Free the result with etcd_disposal_free. */
 EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
                                 guint64 *pieces);
-/* TRUE: it is done, or it is left for a later round. */
+/* Advances the deletion. Returns TRUE when it has finished, or has been abandoned until a later
+ * collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);
 void etcd_disposal_free(gpointer disposal);
 

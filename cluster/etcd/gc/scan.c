@@ -1,4 +1,4 @@
-/* scan.c - see scan.h. */
+/* scan.c - reads all etcd keys with a given prefix, one page at a time. */
 #include "cluster/etcd/gc/scan.h"
 
 #define PAGE_ROWS 2000

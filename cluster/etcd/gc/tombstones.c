@@ -1,8 +1,9 @@
-/* tombstones.c - see tombstones.h. */
+/* tombstones.c - scans the tombstones in etcd and deletes the expired ones in batches. */
 #include "cluster/etcd/gc/tombstones.h"
 #include "storage/broken.h"
 
-#define BATCH_MAX (ETCD_OPS_MAX - 1) /* a commit adds the guard and the head */
+/* A commit adds one condition (the guard key) and one put (the head key) to each batch. */
+#define BATCH_MAX (ETCD_OPS_MAX - 1)
 
 void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns) {
   tombstones->before_ns = before_ns;
@@ -24,7 +25,8 @@ static EtcdTxn *add_removal(EtcdTxn *txn, const EtcdRow *row) {
   return txn;
 }
 
-/* It goes alone, since its comparison often fails. */
+/* Builds the transaction that deletes a directory's tombstone if the directory contains no
+ * tombstones. It is not batched with other deletions, because that condition often fails. */
 static EtcdTxn *removal_of_directory(const EtcdRow *row, guint64 number) {
   g_autofree char *dir = qfs_dir_text(number);
   const EtcdKey table = etcd_directory_table(ETCD_TOMBSTONES, dir);
@@ -34,7 +36,7 @@ static EtcdTxn *removal_of_directory(const EtcdRow *row, guint64 number) {
   return txn;
 }
 
-/* NULL: there is none now. */
+/* Returns the next transaction that deletes expired tombstones, or NULL if none is ready. */
 static EtcdTxn *next_removal(EtcdTombstones *tombstones, EtcdIo *io) {
   for (const EtcdRow *row; (row = etcd_scan_next(&tombstones->scan, io)) != NULL;) {
     g_autoptr(QfsRecord) tombstone = etcd_record_decode("", row->value, NULL, 0, NULL);
@@ -69,7 +71,8 @@ gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits) 
     tombstones->in_future = txn->then->len;
     tombstones->future = etcd_commit_detach(etcd_commit_send(commits, txn, NULL));
   } else if (tombstones->scan.table == NULL && tombstones->has_removed && tombstones->has_failed) {
-    etcd_tombstones_begin(tombstones, tombstones->before_ns); /* directories may be empty now */
+    /* Scan again, because directories whose deletion failed may be empty now. */
+    etcd_tombstones_begin(tombstones, tombstones->before_ns);
   }
   return tombstones->scan.table == NULL && tombstones->future == NULL;
 }

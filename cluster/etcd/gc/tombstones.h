@@ -1,7 +1,11 @@
-/* tombstones.h - one pass over all tombstones, which removes the old ones.
+/* tombstones.h - a pass over all tombstones that removes the expired ones.
  *
- * A tombstone that keeps the number of a directory stays while there are tombstones in that
- * directory (files.h F4). Threading: the thread of the environment.
+ * A tombstone that preserves the number of a directory stays as long as that directory contains
+ * tombstones. Otherwise a write with an old timestamp could restore a key that was deleted in
+ * it.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -11,21 +15,24 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  guint64 removed; /* since the start */
+  guint64 removed; /* Number of tombstones removed since the store was mounted. */
 
-  /* private */
+  /* The remaining fields are private to tombstones.c. */
   gint64 before_ns;
   EtcdScan scan;
   EtcdTxn *batch;
   EtcdFuture *future;
-  guint in_future;                  /* tombstones */
-  gboolean has_removed, has_failed; /* in this scan */
+  guint in_future; /* Number of tombstones that the in-flight commit deletes. */
+  /* Whether any deletion has succeeded, and whether any has failed, in the current scan. */
+  gboolean has_removed, has_failed;
 } EtcdTombstones;
 
-/* Removes those that were made before this time of the wall clock. */
+/* Starts a pass that removes the tombstones created before the wall-clock time `before_ns`. */
 void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns);
-/* TRUE: no pass is under way. */
+/* Advances the current pass over the tombstones. Returns TRUE if no pass is in progress, or if
+ * etcd is too full to grant a session. */
 gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits);
+/* Abandons the current pass and frees its memory. */
 void etcd_tombstones_clear(EtcdTombstones *tombstones);
 
 G_END_DECLS

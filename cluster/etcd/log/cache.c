@@ -1,10 +1,11 @@
-/* cache.c - see cache.h. */
+/* cache.c - a least-recently-used cache built from a hash table and a queue. */
 #include "cluster/etcd/log/cache.h"
 
 #include <string.h>
 
 #define BYTES_DEFAULT (64 << 20)
-#define SLOT_OVERHEAD 160 /* the slot, its GBytes, its place in the table */
+/* Estimated bytes per entry for the EtcdSlot, its GBytes and its place in the hash table. */
+#define SLOT_OVERHEAD 160
 
 EtcdSlot *etcd_slot_new(const char *key, GBytes *value, gint64 revision) {
   EtcdSlot *slot = g_malloc0(sizeof *slot + strlen(key) + 1);

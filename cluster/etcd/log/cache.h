@@ -1,5 +1,9 @@
-/* cache.h - values by key, up to a number of bytes; the least recently used goes first.
- * Threading: one thread at a time. */
+/* cache.h - a key-value cache with a size limit in bytes and least-recently-used eviction.
+ *
+ * The cache can also record that a key is absent.
+ *
+ * Threading: only one thread at a time may use a cache.
+ */
 #pragma once
 
 #include <glib.h>
@@ -7,28 +11,36 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  GBytes *value; /* NULL: the key is known to be absent */
-  /* of a value its mod_revision; of an absent key one since which it is absent */
+  GBytes *value; /* The cached value, or NULL if the key is known to be absent. */
+  /* The mod_revision of the value or, for an absent key, a revision since which it has been
+   * absent. */
   gint64 revision;
-  gint64 seen_us; /* of ETCD_HOSTS only: when this host learnt of it */
+  gint64 seen_us; /* When this host received the value. Set only for keys under ETCD_HOSTS. */
   GList link;
   char key[];
 } EtcdSlot;
 
-EtcdSlot *etcd_slot_new(const char *key, GBytes *value, gint64 revision); /* references `value` */
+/* Allocates a cache entry with a copy of `key` and a new reference to `value` (may be NULL).
+ * Free it with etcd_slot_free. */
+EtcdSlot *etcd_slot_new(const char *key, GBytes *value, gint64 revision);
 void etcd_slot_free(gpointer slot);
 
 typedef struct {
   GHashTable *slots;
   GQueue by_use;
   gsize bytes, bytes_max;
-  gint64 forgotten; /* the greatest revision of a slot that had to go */
+  gint64 forgotten; /* The highest revision of any entry that was evicted. */
 } EtcdCache;
 
-void etcd_cache_init(EtcdCache *cache, gsize bytes_max); /* 0: 64 MiB */
+/* Initializes an empty cache. A `bytes_max` of 0 selects 64 MiB. */
+void etcd_cache_init(EtcdCache *cache, gsize bytes_max);
+/* Frees all memory of the cache. */
 void etcd_cache_clear(EtcdCache *cache);
-/* Borrowed until the next put; NULL: not known. */
+/* Returns the entry for `key` and marks it as recently used, or returns NULL if the key is not
+ * cached. The entry is valid until the next etcd_cache_put. */
 const EtcdSlot *etcd_cache_get(EtcdCache *cache, const char *key);
+/* Stores a new reference to `value` (NULL for an absent key), and evicts entries until the cache
+ * is within its limit. */
 void etcd_cache_put(EtcdCache *cache, const char *key, GBytes *value, gint64 revision);
 
 G_END_DECLS

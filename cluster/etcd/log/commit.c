@@ -1,4 +1,4 @@
-/* commit.c - see commit.h. */
+/* commit.c - sends commits, and determines their outcome from the reply or from the watch. */
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
@@ -81,7 +81,8 @@ static gboolean is_fenced(const EtcdCommit *commit) {
   return commit->session->id != commit->name.placement || commit->session->epoch != commit->epoch;
 }
 
-/* The mirror has not shown the commit. That proves nothing if it has missed some. */
+/* Returns `status` for a commit that has not appeared in the mirror. Returns QFS_UNKNOWN instead
+ * if the mirror has skipped commits in the meantime, because this commit may be among them. */
 static QfsStatus unless_missed(const EtcdCommit *commit, QfsStatus status) {
   const gboolean has_missed = commit->gaps != commit->session->mirror->gaps;
   return has_missed && !BROKEN(etcd_repeated_after_gap) ? QFS_UNKNOWN : status;

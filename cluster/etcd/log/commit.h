@@ -1,10 +1,15 @@
-/* commit.h - a guarded transaction whose outcome the host learns from the mirror.
+/* commit.h - sends a write transaction to etcd and determines its outcome, even if the reply is
+ * lost.
  *
- * A commit puts ETCD_HEAD, with its own name in the value. If the reply is lost, the host fences
- * (session.h L2). When the mirror shows the fence, it has shown the commit, or the commit will
- * never happen. So the death of a leader ends no write with an unknown outcome.
+ * Every commit writes the key ETCD_HEAD with a unique commit ID in the value, so the host
+ * recognizes its own commits in the mirror (its local copy of the keys). If the reply is lost,
+ * the host raises its session's fencing epoch, which makes all its in-flight commits fail
+ * (session.h). Once the mirror shows the new epoch, either it has shown the commit or the commit
+ * can never happen. The failure of an etcd leader therefore leaves no write with an unknown
+ * outcome.
  *
- * Threading: the thread of the environment.
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -13,24 +18,27 @@
 
 G_BEGIN_DECLS
 
-/* The value of ETCD_HEAD. */
+/* The decoded value of ETCD_HEAD, which describes the most recent commit. */
 typedef struct {
-  QfsObjectId commit; /* etcd_session_unique */
-  guint64 clock;      /* the writer's last timestamp */
-  GBytes *note;       /* cluster/etcd/coherence/notify.h; never NULL */
+  QfsObjectId commit; /* Unique ID of the commit, from etcd_session_unique. */
+  guint64 clock;      /* The last timestamp of the writer's clock. */
+  GBytes *note; /* Description of the change for other hosts (coherence/notify.h). Never NULL. */
 } EtcdHead;
 
-/* The mirror's head; the caller unreferences its note. Zeros, if it is absent or damaged. */
+/* Decodes the mirror's current value of ETCD_HEAD. The caller must unreference the `note` of the
+ * result. Returns zeros and an empty note if the key is absent or corrupt. */
 EtcdHead etcd_head_read(const EtcdMirror *mirror);
 
 typedef struct {
-  gint64 revision; /* 0: it is not known to be done */
-  GArray *events;  /* its own, once the mirror has applied them; else NULL */
-  gboolean
-      is_reported; /* the owner sets this while it is going to report the change (cluster/multihost.h) */
-  gboolean conflicted; /* a comparison failed */
+  gint64 revision; /* The revision of the commit, or 0 while it is not known to have succeeded. */
+  /* The commit's watch events once the mirror has applied them, and NULL until then. */
+  GArray *events;
+  /* The commit's owner sets this while it intends to report the change in the answer to a
+   * request. The listener (cluster/multihost.h) is then not notified. */
+  gboolean is_reported;
+  gboolean conflicted; /* A condition of the transaction failed. */
 
-  /* private */
+  /* The remaining fields are private to commit.c. */
   GHashTable *commits;
   EtcdSession *session;
   QfsObjectId name;
@@ -41,23 +49,36 @@ typedef struct {
 
 typedef struct {
   EtcdSession *session;
-  GHashTable *by_serial; /* EtcdCommit */
+  GHashTable *by_serial; /* This host's pending commits (EtcdCommit), by serial number. */
 } EtcdCommits;
 
+/* These functions initialize and free the table of pending commits. `session` is borrowed. */
 void etcd_commits_init(EtcdCommits *commits, EtcdSession *session);
 void etcd_commits_clear(EtcdCommits *commits);
-/* The mirror has applied `events`, which put `head`. Returns their commit, if it is this host's. */
+/* Call this after the mirror has applied `events`, which wrote `head`. If they belong to a
+ * pending commit of this host, marks that commit as successful and returns it. Otherwise returns
+ * NULL. */
 EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArray *events);
 
-/* Needs etcd_session_may_write. Takes `txn` and `note` (may be NULL) over. */
+/* Adds the session's fencing check and the write of ETCD_HEAD to `txn`, and sends it.
+ * etcd_session_may_write must be TRUE. Takes ownership of `txn` and `note` (may be NULL). The
+ * caller frees the result with etcd_commit_free. */
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note);
-/* FALSE: it may still happen. Else *out is QFS_OK; or QFS_STALE: nothing happened, and the mirror
- * shows why; QFS_NO_SPACE, QFS_TOO_BIG; QFS_UNKNOWN: reply and history were both lost. */
+/* Polls a commit, and returns FALSE while its outcome is still open. Otherwise sets *out to one
+ * of:
+ * - QFS_OK: the commit was applied.
+ * - QFS_STALE: the commit was not applied and may be retried. The mirror contains any
+ *   conflicting change.
+ * - QFS_NO_SPACE or QFS_TOO_BIG: etcd rejected the commit.
+ * - QFS_UNKNOWN: the reply was lost, and so was the part of etcd's history that would show the
+ *   outcome. */
 gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out);
-/* Is it certain already that nothing happened? */
+/* Returns TRUE if the reply already proves that the commit was not applied. */
 gboolean etcd_commit_has_failed(const EtcdCommit *commit);
+/* Frees a commit. A transaction that is still in flight is not cancelled. */
 void etcd_commit_free(EtcdCommit *commit);
-/* Frees a commit whose outcome need not be certain, and returns its future. */
+/* Frees a commit and returns the future for its reply. This is for callers that do not need to
+ * know the outcome if the reply is lost. */
 EtcdFuture *etcd_commit_detach(EtcdCommit *commit);
 
 G_END_DECLS

@@ -1,11 +1,12 @@
-/* mirror.c - see mirror.h. */
+/* mirror.c - keeps the host's copy of the keys up to date from a watch, and confirms that the
+ * copy is current. */
 #include "cluster/etcd/log/mirror.h"
 #include "storage/broken.h"
 
 #include <string.h>
 
-/* A watch that brings nothing for so long, although something is expected, has stalled. The time
- * doubles each time, since etcd sends a backlog as one message, which may take long. */
+/* A watch counts as stalled if an expected event does not arrive within this time. The limit
+ * doubles after each stall, because etcd sends a backlog as one message, which may take long. */
 #define STALL_US ((gint64)2 * G_USEC_PER_SEC)
 #define STALLS_MAX 5
 
@@ -26,7 +27,7 @@ void etcd_mirror_clear(EtcdMirror *mirror) {
   etcd_cache_clear(&mirror->cache);
 }
 
-/* ---- what it knows ---- */
+/* ---- Looking up keys in the mirror ---- */
 
 const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key) {
   return etcd_cache_get(&mirror->cache, key);
@@ -50,7 +51,7 @@ const EtcdRow *etcd_event_of(const GArray *events, const char *key) {
   return NULL;
 }
 
-/* ---- following ---- */
+/* ---- Following the watch ---- */
 
 static void apply(EtcdMirror *mirror, const EtcdRow *row) {
   if (!g_str_has_prefix(row->key, ETCD_HOSTS)) {
@@ -122,8 +123,9 @@ void etcd_mirror_step(EtcdMirror *mirror) {
   if (!mirror->needs_snapshot && etcd_now_us(mirror->io) >= mirror->watch_anew_us) {
     mirror->stalls += mirror->watch_anew_us != 0 && mirror->stalls < STALLS_MAX;
     mirror->watch_anew_us = G_MAXINT64;
-    /* One revision early: a watch that begins at that of a compaction misses its deletions, and
-     * etcd before 3.5.16 does not say so. A snapshot has just shown that there is none. */
+    /* Resume the watch one revision early. A watch that starts exactly at a compacted revision
+     * misses that revision's deletions, and etcd before 3.5.16 reports no error. The overlap is
+     * not needed right after a reload, which has just read the current state. */
     const gint64 from = mirror->applied + is_fresh;
     env->watch(env, ETCD_WATCHED, etcd_end_of(ETCD_WATCHED).text, from, on_events, mirror);
   }
@@ -139,7 +141,7 @@ gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
   return FALSE;
 }
 
-/* ---- asking ---- */
+/* ---- Reading from etcd ---- */
 
 void etcd_get_head(GArray *ops) {
   etcd_get(ops, ETCD_HEAD, NULL)->keys_only = TRUE;
@@ -174,7 +176,9 @@ gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us) {
   return FALSE;
 }
 
-/* The cache has each key that changed since the reply, unless it has forgotten one that new. */
+/* A key that changed after the reply is already in the cache, unless the cache has evicted an
+ * entry newer than the reply. So the reply may be cached only if no such eviction happened and
+ * the key is not cached yet. */
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row) {
   const gint64 head = etcd_head_of(reply);

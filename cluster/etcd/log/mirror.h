@@ -1,14 +1,19 @@
-/* mirror.h - this host's copy of the watched keys, which follows etcd's history by one watch.
+/* mirror.h - this host's local copy of the watched keys, which a single etcd watch keeps up to
+ * date.
  *
- * Invariants
- *  M1. All that the mirror knows is the state at one revision, `applied`. It knows all keys of
- *      ETCD_HOSTS, and of the others those that were read or changed lately.
- *  M2. Every commit puts ETCD_HEAD. So a read that finds the head at revision R shows that the
- *      mirror has all earlier commits once `applied` is R. Source: Raft's ReadIndex (Ongaro,
- *      "Consensus: bridging theory and practice", 2014, section 6.4).
- *  M3. The mirror has all commits that were made before `confirmed_us`.
+ * Invariants:
+ * - M1. Everything in the mirror reflects the store at one revision, `applied`. The mirror holds
+ *   all keys under ETCD_HOSTS, and those other keys that were recently read or changed.
+ * - M2. Every commit writes ETCD_HEAD. If a read finds that this key was last written at
+ *   revision R, the mirror contains all earlier commits once `applied` reaches R. Source: Raft's
+ *   ReadIndex (Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4).
+ * - M3. The mirror contains all commits that were made before the time `confirmed_us`.
  *
- * Threading: the thread of the environment; any thread may read `confirmed_us`.
+ * Errors: the mirror restarts a failed watch by itself. If etcd has compacted events that the
+ * mirror still needs, the mirror reloads its state.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions, and none of them
+ * blocks. Any thread may read `confirmed_us`.
  */
 #pragma once
 
@@ -18,58 +23,70 @@
 
 G_BEGIN_DECLS
 
-/* The mirror has applied `events` (EtcdRow). NULL: it has begun, or has missed commits. */
+/* Called after the mirror has applied `events`, an array of EtcdRow. `events` is NULL after the
+ * initial load, and after a reload that skipped commits. */
 typedef void (*EtcdAppliedFunc)(GArray *events, gpointer user_data);
 
 typedef struct {
   EtcdIo *io;
-  EtcdAppliedFunc on_applied; /* gets io->user_data */
-  gint64 applied;             /* 0: it knows nothing yet */
-  gint64 head;                /* the revision of the last commit that it has */
+  EtcdAppliedFunc on_applied; /* Called with io->user_data after each applied revision. */
+  gint64 applied; /* The etcd revision that the mirror reflects, or 0 before the initial load. */
+  gint64 head;    /* The revision of the last commit in the mirror. */
   _Atomic gint64 confirmed_us;
-  guint snapshots; /* how often it began anew, and so missed events */
-  guint gaps;      /* how often commits were among those */
+  /* Number of times that the mirror was loaded from scratch, which skips watch events. */
+  guint snapshots;
+  guint gaps; /* Number of times that loading the mirror skipped at least one commit. */
 
-  /* private */
-  GTree *hosts; /* key -> EtcdSlot */
+  /* The remaining fields are private to mirror.c. */
+  GTree *hosts; /* All keys under ETCD_HOSTS, each mapped to its EtcdSlot. */
   EtcdCache cache;
   gboolean needs_snapshot;
   EtcdFuture *snapshot, *confirmation;
-  gint64 watch_anew_us; /* G_MAXINT64: the watch is good */
-  guint stalls;         /* watches in a row that were given up without an event */
+  gint64 watch_anew_us; /* When to restart the watch, or G_MAXINT64 while the watch is healthy. */
+  guint stalls; /* Number of consecutive watches that were abandoned without delivering an event. */
 } EtcdMirror;
 
+/* These functions initialize an empty mirror, which borrows `io`, and free its memory. */
 void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied);
 void etcd_mirror_clear(EtcdMirror *mirror);
+/* Loads the mirror and restarts its watch when needed, and completes a pending confirmation
+ * read. */
 void etcd_mirror_step(EtcdMirror *mirror);
 
-/* A key outside ETCD_HOSTS; borrowed until the mirror learns something. NULL: not known. */
+/* Returns the cached entry for a key outside ETCD_HOSTS, or NULL if the key is not cached. The
+ * entry is valid until the mirror next changes. */
 const EtcdSlot *etcd_mirror_get(EtcdMirror *mirror, const char *key);
-/* A key of ETCD_HOSTS; NULL: absent. */
+/* Returns the entry for a key under ETCD_HOSTS, or NULL if the key does not exist. */
 const EtcdSlot *etcd_mirror_find(const EtcdMirror *mirror, const char *key);
-/* The key of `table`, a part of ETCD_HOSTS, that follows `slot` (NULL: the first); NULL: none. */
+/* Iterates over the keys with the prefix `table`, which must be under ETCD_HOSTS. Returns the
+ * entry after `slot`, the first entry if `slot` is NULL, or NULL at the end. */
 const EtcdSlot *etcd_mirror_next(const EtcdMirror *mirror, const char *table, const EtcdSlot *slot);
 #define ETCD_FOR_EACH(slot, mirror, table)                                                         \
   for (const EtcdSlot *slot = NULL; (slot = etcd_mirror_next(mirror, table, slot)) != NULL;)
 
-/* M3. Is `confirmed_us` at least `since_us`? If not, a read is under way, which all callers
- * share. */
+/* Returns TRUE if the mirror is known to contain all commits made before `since_us`. Otherwise
+ * starts a read from etcd to confirm this, unless one is already in flight. */
 gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us);
-/* Has it applied `revision`? A watch that does not bring that is begun anew. */
+/* Returns TRUE if the mirror has applied `revision`. Otherwise arms a timer that restarts the
+ * watch unless an event arrives. */
 gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision);
 
-/* M2. Adds the GET of the head as the last of `ops`; the revision that it found. */
+/* Appends a read of ETCD_HEAD to `ops`. It must remain the last read in the transaction. */
 void etcd_get_head(GArray *ops);
+/* Returns the revision of the last commit according to a reply whose final read is that of
+ * ETCD_HEAD, or 0 if there was no commit yet. */
 gint64 etcd_head_of(const EtcdReply *reply);
-/* Sends the GETs of `txn`, and that of the head. */
+/* Sends the reads in `txn` together with a read of ETCD_HEAD. Takes ownership of `txn`. */
 EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn);
-/* As etcd_await_ok; but the reply comes only when the mirror is no older than it. */
+/* Like etcd_await_ok, but returns the reply only when the mirror contains all commits that the
+ * reply reflects. */
 const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future);
-/* Keeps what such a reply found at `key` (`row` NULL: nothing), if that is still so. */
+/* Caches the `row` (NULL for an absent key) that a reply from etcd_mirror_await found at `key`,
+ * unless the key may have changed since. */
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row);
 
-/* The event of `key`; NULL: none. */
+/* Returns the event for `key` in `events`, or NULL if there is none. */
 const EtcdRow *etcd_event_of(const GArray *events, const char *key);
 
 G_END_DECLS

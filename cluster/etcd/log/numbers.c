@@ -1,4 +1,5 @@
-/* numbers.c - see numbers.h. etcd counts the puts of a key, so hosts never conflict here. */
+/* numbers.c - reserves blocks of file numbers. The block is derived from etcd's count of the
+ * puts of one key, so hosts never conflict. */
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/protocol/schema.h"
 

@@ -1,5 +1,11 @@
-/* numbers.h - numbers for new files, taken from etcd in blocks. The host keeps one block ahead.
- * Threading: the thread of the environment; any thread may take a number. */
+/* numbers.h - allocates unique numbers for new files.
+ *
+ * The host reserves numbers from etcd in blocks, and fetches the next block before the current
+ * one runs out.
+ *
+ * Threading: any thread may call etcd_numbers_take. Only the environment's thread (env.h) may
+ * call the other functions.
+ */
 #pragma once
 
 #include "cluster/etcd/protocol/future.h"
@@ -9,15 +15,20 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdIo *io;
   EtcdFuture *future;
-  gint64 full_us; /* when etcd last had no space to give a block; 0: never */
+  /* When a request for a block last failed because etcd was full, or 0 if none has. */
+  gint64 full_us;
   GMutex lock;
-  guint64 next, end; /* lock */
-  guint64 spare;     /* lock: the first number of the next block; 0: none */
+  guint64 next, end; /* The unused numbers [next, end) of the current block. Protected by `lock`. */
+  /* First number of the prefetched block, or 0 if there is none. Protected by `lock`. */
+  guint64 spare;
 } EtcdNumbers;
 
+/* These functions initialize an allocator, which borrows `io`, and free its resources. */
 void etcd_numbers_init(EtcdNumbers *numbers, EtcdIo *io);
 void etcd_numbers_clear(EtcdNumbers *numbers);
+/* Prefetches the next block of numbers when less than half of the current block is left. */
 void etcd_numbers_step(EtcdNumbers *numbers);
-guint64 etcd_numbers_take(EtcdNumbers *numbers); /* 0: none now */
+/* Returns an unused file number, or 0 if none is available until the next block arrives. */
+guint64 etcd_numbers_take(EtcdNumbers *numbers);
 
 G_END_DECLS

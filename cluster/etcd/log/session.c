@@ -1,4 +1,5 @@
-/* session.c - see session.h. */
+/* session.c - acquires and renews the host's etcd lease, joins the store, and fences in-flight
+ * commits. */
 #include "cluster/etcd/log/session.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
@@ -7,7 +8,8 @@
 
 #define SEATS (1u << QFS_CLOCK_ID_BITS)
 #define RENEWALS_PER_LEASE 5
-/* The host trusts so much of its lease, since its clock may be slower than etcd's. */
+/* The host relies on only this percentage of its lease time, because its clock may run slower
+ * than etcd's. */
 #define TRUSTED_PERCENT 90
 
 void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdConfig *config) {
@@ -15,7 +17,7 @@ void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdCo
   qfs_clock_init(&session->clock, 0, 0, G_MAXUINT64);
 }
 
-/* ---- keys ---- */
+/* ---- Keys and IDs of the session ---- */
 
 EtcdKey etcd_session_key(const EtcdSession *session, const char *table) {
   return etcd_key(table, (guint64)session->lease);
@@ -35,7 +37,7 @@ QfsObjectId etcd_session_unique(EtcdSession *session) {
   return (QfsObjectId){session->id, ++session->last_serial};
 }
 
-/* ---- the lease ---- */
+/* ---- Acquiring, renewing and revoking the lease ---- */
 
 static void forget_lease(EtcdSession *session) {
   session->valid_until_us = 0;
@@ -68,7 +70,9 @@ static void extend(EtcdSession *session, const EtcdFuture *future) {
   session->renew_us = from_us + ttl_us / RENEWALS_PER_LEASE;
 }
 
-/* L5. A guard is put without the head, and its host may wait for this one (visibility.h V3). */
+/* Returns TRUE once the mirror has caught up with the latest commit and with the guard keys of
+ * all sessions. Guards are checked separately because writing one is not a commit, and its
+ * writer may be waiting for this host's acknowledgement. */
 static gboolean mirror_keeps_up(EtcdSession *session) {
   if (session->of_all_guards == NULL) {
     EtcdTxn *txn = etcd_txn_new();
@@ -101,7 +105,8 @@ static void keep_lease(EtcdSession *session, gboolean may_renew) {
   if (session->is_ending && session->id == 0) {
     forget_lease(session);
   } else if (session->is_ending) {
-    etcd_mirror_reach(session->mirror, G_MAXINT64); /* the guard is about to go */
+    /* Expect a watch event for the deletion of the guard key. */
+    etcd_mirror_reach(session->mirror, G_MAXINT64);
   } else if (reply->outcome == ETCD_NOT_FOUND) {
     etcd_session_end(session);
   } else if (reply->outcome == ETCD_OK) {
@@ -127,9 +132,10 @@ void etcd_session_close(EtcdSession *session) {
   forget_lease(session);
 }
 
-/* ---- the guard ---- */
+/* ---- The guard key: joining and fencing ---- */
 
-/* NULL: all seats are taken. */
+/* Builds the transaction that establishes the session and reserves the lowest free clock ID.
+ * Returns NULL if all clock IDs are taken. */
 static EtcdTxn *join_txn(EtcdSession *session) {
   EtcdIo *io = session->mirror->io;
   guint seat = 0;
@@ -160,7 +166,8 @@ static EtcdTxn *fence_txn(const EtcdSession *session) {
   return txn;
 }
 
-/* Whether it succeeded, the mirror tells. */
+/* Writes the session's guard key, to join the store or to raise the fencing epoch. The write
+ * counts as complete only when the mirror shows it. */
 static void write_guard(EtcdSession *session) {
   if (session->of_guard == NULL) {
     EtcdTxn *txn = session->id == 0 ? join_txn(session) : fence_txn(session);

@@ -1,15 +1,20 @@
-/* session.h - this host's lease in etcd, and what it has under it: a guard and a clock.
+/* session.h - this host's session, which consists of an etcd lease, a guard key for fencing, and
+ * a clock ID.
  *
- * Invariants
- *  L1. Every write compares the guard, a key under the lease. So a host whose lease has ended
- *      writes nothing, however late its requests arrive.
- *  L2. The guard holds an epoch. A fence raises it, and so voids all writes that are under way.
- *      Source: the sequencers of Burrows, "The Chubby lock service", 2006.
- *  L3. The lease lasts at least until `valid_until_us`, which counts from when a renewal was sent.
- *  L4. A session that has joined ends when the mirror shows that. Then a new one begins.
- *  L5. Only a host whose mirror keeps up renews its lease: others may be waiting for it.
+ * Invariants:
+ * - L1. Every commit checks the guard, a key that is attached to the lease. A host whose lease
+ *   has ended therefore cannot commit, however late its requests arrive.
+ * - L2. The guard holds an epoch. Fencing raises the epoch, which makes all of the host's
+ *   in-flight commits fail. Source: the sequencers of Burrows, "The Chubby lock service", 2006.
+ * - L3. The lease lasts at least until `valid_until_us`, which is computed from the time at
+ *   which the last successful renewal was sent.
+ * - L4. An established session ends when the mirror (the host's copy of the keys) shows that its
+ *   guard is gone. The host then starts a new session.
+ * - L5. A host renews its lease only while its mirror keeps up with etcd, because other hosts
+ *   may be waiting for its acknowledgements.
  *
- * Threading: the thread of the environment; any thread may read `valid_until_us`.
+ * Threading: only the environment's thread (env.h) may call these functions, and none of them
+ * blocks. Any thread may read `valid_until_us`.
  */
 #pragma once
 
@@ -22,42 +27,55 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdMirror *mirror;
   const QfsEtcdConfig *config;
-  guint64 id; /* the lease, once the mirror has the guard; else 0 */
+  /* The ID of the etcd lease, or 0 until the mirror shows that the session is established. */
+  guint64 id;
   guint64 epoch;
   _Atomic gint64 valid_until_us;
-  gint64 full_us; /* when etcd last had no space for a session; 0: it has given one since */
-  guint64 count;  /* of sessions so far */
-  QfsClock clock; /* its id is that of the seat */
+  /* When etcd last refused a lease because it was full, or 0 if it has granted one since. */
+  gint64 full_us;
+  guint64 count; /* Number of sessions that this host has established. */
+  /* Issues timestamps with the clock ID that the session has reserved in ETCD_SEATS. */
+  QfsClock clock;
 
-  /* private */
+  /* The remaining fields are private to session.c. */
   gint64 lease, renew_us;
   guint64 wanted_epoch, last_serial;
   gboolean is_ending;
   EtcdFuture *of_lease, *of_guard, *of_all_guards;
 } EtcdSession;
 
+/* Initializes a session that has no lease yet. `mirror` and `config` are borrowed. */
 void etcd_session_init(EtcdSession *session, EtcdMirror *mirror, const QfsEtcdConfig *config);
-/* Revokes the lease, and waits for nothing. */
+/* Sends a request to revoke the lease, and does not wait for the reply. */
 void etcd_session_close(EtcdSession *session);
-/* L4. Call it whenever the mirror has changed, before anybody looks at `id` or `epoch`. */
+/* Updates the session's `id` and `epoch` from the mirror, and detects the end of the session.
+ * Call it after every change of the mirror, before other code reads these fields. */
 void etcd_session_follow(EtcdSession *session);
+/* Acquires a lease, joins the store and raises the fencing epoch as needed. Renews the lease
+ * only if `may_renew` is TRUE. */
 void etcd_session_step(EtcdSession *session, gboolean may_renew);
 
-/* Would a write be accepted, as far as this host knows? */
+/* Returns TRUE if the session is established, is not ending and is not being fenced, so that
+ * etcd should accept its commits. */
 gboolean etcd_session_may_write(const EtcdSession *session);
-/* L1. Adds the comparison of the guard. */
+/* Adds the condition that the session's guard key still holds the current epoch. The transaction
+ * then fails if the session has ended or was fenced. */
 void etcd_session_guard(const EtcdSession *session, EtcdTxn *txn);
-/* L2. */
+/* Schedules an increase of the session's epoch, which makes all of its in-flight commits fail.
+ * The host cannot commit until the mirror shows the new epoch. */
 void etcd_session_fence(EtcdSession *session);
-/* Ends the session. That is possible also when etcd is full. */
+/* Ends the session by revoking its lease. This works even when etcd is full. */
 void etcd_session_end(EtcdSession *session);
 
-/* This session's key in `table`; a put of it under the lease, which takes `value` over. */
+/* Returns this session's key under the prefix `table`. */
 EtcdKey etcd_session_key(const EtcdSession *session, const char *table);
+/* Appends a put of this session's key under `table`, attached to the session's lease. Takes
+ * ownership of `value`. */
 void etcd_session_put(const EtcdSession *session, GArray *ops, const char *table, GBytes *value);
-/* The session of such a key. */
+/* Returns the session ID at the end of a key made by etcd_session_key. */
 guint64 etcd_session_of(const char *key);
-/* The session and a serial number: a name that nobody else ever has. */
+/* Returns a globally unique ID, made of the session ID and a serial number. The session must be
+ * established. */
 QfsObjectId etcd_session_unique(EtcdSession *session);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* codec.c - see codec.h. */
+/* codec.c - encodes and decodes the numbers, strings and checksums of values stored in etcd. */
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/record/record.h"
 

@@ -1,12 +1,18 @@
-/* env.h - all that a host may ask of the world: clocks, etcd, and an object store.
+/* env.h - the environment through which a host accesses clocks, etcd and the object store.
  *
- * The product has sockets behind it (runtime/), the simulator has tables in memory.
+ * The real implementation uses sockets (runtime/), and the simulator uses tables in memory.
  *
- *  E1. Each `done` is called once, never before its call has returned, and within a deadline.
- *  E2. A transaction that writes is sent again only if it certainly did nothing.
- *  E3. Reads are linearizable.
+ * The environment guarantees:
+ * - E1. Each `done` callback is called exactly once, within a deadline, and never before the
+ *   function that started the request has returned.
+ * - E2. A transaction that writes is resent only if the previous attempt certainly had no
+ *   effect.
+ * - E3. Reads are linearizable.
  *
- * Threading: one thread makes all calls and gets all callbacks. Any thread may read the clocks.
+ * Errors: every reply carries an EtcdOutcome (txn.h).
+ *
+ * Threading: one thread, called the environment's thread, makes all calls and runs all
+ * callbacks. No call blocks. Any thread may read the clocks.
  */
 #pragma once
 
@@ -14,41 +20,49 @@
 
 G_BEGIN_DECLS
 
-/* ETCD_OK: `events` (EtcdRow, borrowed) are all those of the next revision that has any. Any other
- * outcome ends the watch. ETCD_COMPACTED: events, or their `before`, are lost. */
+/* Receives the output of a watch. With ETCD_OK, `events` is a borrowed array of EtcdRow with all
+ * events of the next revision that has any. Every other outcome ends the watch. ETCD_COMPACTED
+ * means that events or their previous values were lost to compaction. */
 typedef void (*EtcdWatchFunc)(EtcdOutcome outcome, const GArray *events, gpointer user_data);
 
 typedef struct EtcdEnv EtcdEnv;
 struct EtcdEnv {
-  gsize cache_bytes; /* of each of the host's two caches; 0: the default */
+  /* Size limit for each of the host's two caches (keys and chunks). 0 selects the default. */
+  gsize cache_bytes;
 
-  gint64 (*now_us)(EtcdEnv *env); /* qfs_boottime_us */
+  gint64 (*now_us)(EtcdEnv *env); /* Returns the monotonic time, like qfs_boottime_us. */
   gint64 (*wall_ns)(EtcdEnv *env);
 
-  /* Takes `txn` over. */
+  /* Sends a transaction to etcd, and takes ownership of `txn`. */
   void (*txn)(EtcdEnv *env, EtcdTxn *txn, EtcdDone done, gpointer user_data);
-  /* Watches [key, end) from `revision` on. An earlier watch ends, and calls nothing any more. */
+  /* Watches the keys in [key, end), starting at `revision`. Any earlier watch is cancelled, and
+   * its callback is not called again. */
   void (*watch)(EtcdEnv *env, const char *key, const char *end, gint64 revision, EtcdWatchFunc func,
                 gpointer user_data);
-  /* Replies with `lease`, a positive number that etcd never gives again, and `ttl_s`. */
+  /* Creates an etcd lease. The reply contains `ttl_s` and the ID `lease`, a positive number that
+   * etcd never reuses. */
   void (*grant)(EtcdEnv *env, guint ttl_s, EtcdDone done, gpointer user_data);
-  /* Replies with `ttl_s`, or ETCD_NOT_FOUND. */
+  /* Renews an etcd lease. The reply contains `ttl_s`, or is ETCD_NOT_FOUND if the lease has
+   * ended. */
   void (*renew)(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer user_data);
   void (*revoke)(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer user_data);
   void (*compact)(EtcdEnv *env, gint64 revision, EtcdDone done, gpointer user_data);
 
-  /* The object store; all NULL without one. Names are of [0-9a-f/-], and are copied. A name never
-   * gets other bytes, so these requests are repeated until the store's timeout. Any number of them
-   * may be under way. */
+  /* The following operations access the object store, and are all NULL if none is configured.
+   * Blob names consist of the characters [0-9a-f/-] and are copied. The content of a name never
+   * changes, so failed requests are retried until the store's timeout. Any number of requests
+   * may be in flight. */
   void (*piece_put)(EtcdEnv *env, const char *name, GBytes *data, EtcdDone done,
                     gpointer user_data);
-  /* Replies with `data`, which is shorter where the piece is; or ETCD_NOT_FOUND. */
+  /* Reads a byte range of a blob. The reply contains `data`, which is short if the blob ends
+   * early, or is ETCD_NOT_FOUND. */
   void (*piece_get)(EtcdEnv *env, const char *name, gsize offset, gsize length, EtcdDone done,
                     gpointer user_data);
-  /* ETCD_OK also for an absent piece. */
+  /* Deletes a blob. Deleting a blob that does not exist also yields ETCD_OK. */
   void (*piece_delete)(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data);
-  /* Replies with `names`: some of those that begin with `prefix`, in order, from the first after
-   * `after` (NULL: from the first of all). None: there are no more. */
+  /* Lists one page of the blob names that begin with `prefix`, in order, starting after `after`
+   * (from the beginning if NULL). An empty `names` array in the reply marks the end of the
+   * listing. */
   void (*piece_list)(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
                      gpointer user_data);
 };

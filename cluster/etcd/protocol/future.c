@@ -1,4 +1,5 @@
-/* future.c - see future.h. */
+/* future.c - stores the replies to asynchronous requests, and paces the retries of failed
+ * requests. */
 #include "cluster/etcd/protocol/future.h"
 
 #define PAUSE_US 20000

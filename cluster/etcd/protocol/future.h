@@ -1,7 +1,9 @@
-/* future.h - a request to the environment whose reply is looked at later.
+/* future.h - futures, which hold the reply to an asynchronous request until the host polls for
+ * it.
  *
- * The host has no callbacks. Each of its parts has a step function, which looks at its futures and
- * does what is possible now. Every reply, event and tick runs all steps (host.c). A step reads:
+ * The components of a host do not register completion callbacks. Each has a step function that
+ * polls its futures and makes whatever progress is possible. Every reply, watch event and timer
+ * tick runs all step functions (host.c). A typical step looks like this:
  *
  *     if (part->future == NULL)
  *       part->future = etcd_send(io, txn);
@@ -9,7 +11,10 @@
  *     if (reply == NULL)
  *       return;
  *
- * Threading: the thread of the environment.
+ * Ownership: the creator of a future releases it with etcd_drop. A reply is valid until then.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -19,10 +24,10 @@ G_BEGIN_DECLS
 
 typedef struct {
   EtcdEnv *env;
-  void (*wake)(gpointer user_data); /* runs all steps */
+  void (*wake)(gpointer user_data); /* Runs all step functions of the host. */
   gpointer user_data;
-  gint64 revision; /* the newest that a reply told */
-  /* QfsSharedStatus */
+  gint64 revision; /* The newest etcd revision seen in any reply. */
+  /* The following fields record failures for the status report (QfsSharedStatus). */
   char *last_fault;
   gboolean lacks_bucket;
   gint64 damage_told_until_us;
@@ -35,32 +40,42 @@ typedef struct {
   EtcdReply reply;
 } EtcdFuture;
 
+/* Returns the environment's monotonic time in microseconds. */
 static inline gint64 etcd_now_us(const EtcdIo *io) {
   return io->env->now_us(io->env);
 }
+/* Records a formatted message as the most recent failure, for the status report. */
 void etcd_note_fault(EtcdIo *io, const char *format, ...) G_GNUC_PRINTF(2, 3);
-/* Has the time `*at_us` come? Then the next one is `period_us` from now. */
+/* Returns TRUE if the time *at_us has been reached, and in that case sets *at_us to `period_us`
+ * from now. */
 gboolean etcd_is_due(const EtcdIo *io, gint64 *at_us, gint64 period_us);
 
-/* For a call of the environment with etcd_future_done as its `done`. */
+/* Creates a pending future. Pass it as the user data of a request to the environment, with
+ * etcd_future_done as the callback. */
 EtcdFuture *etcd_future_new(EtcdIo *io);
+/* Stores the reply in the future and runs the host's step functions. Frees the future instead if
+ * it was dropped. */
 void etcd_future_done(const EtcdReply *reply, gpointer future);
-/* Gives up a future, done or not, and sets it to NULL. Accepts a NULL future. */
+/* Releases a future, whether or not its reply has arrived, and sets *future to NULL. Does
+ * nothing if *future is already NULL. */
 void etcd_drop(EtcdFuture **future);
 
-/* These take `txn` over. Nobody looks at the reply to etcd_post. */
+/* Both functions send a transaction to etcd and take ownership of `txn`. etcd_send returns a
+ * future for the reply, and etcd_post ignores the reply. */
 EtcdFuture *etcd_send(EtcdIo *io, EtcdTxn *txn);
 void etcd_post(EtcdIo *io, EtcdTxn *txn);
 
-/* The reply to a request that may be repeated; NULL: there is none yet. A future that ended
- * ETCD_REFUSED or ETCD_UNKNOWN is dropped after a pause, so that the next step sends it again. */
+/* Returns the reply to a request that is safe to retry, or NULL if there is no reply yet. After
+ * ETCD_REFUSED or ETCD_UNKNOWN it returns NULL and, after a pause, drops the future so that the
+ * next step sends the request again. */
 const EtcdReply *etcd_await(EtcdFuture **future);
-/* The same, but each outcome other than ETCD_OK leads to a repeat. */
+/* Like etcd_await, but every outcome other than ETCD_OK leads to a retry. */
 const EtcdReply *etcd_await_ok(EtcdFuture **future);
-/* Has the pause after a failure passed? */
+/* Returns TRUE if enough time has passed since the request failed for it to be retried. */
 gboolean etcd_may_repeat(const EtcdFuture *future);
 
-/* Row `row` of GET number `range`; NULL: there are fewer. */
+/* Returns row number `row` from the result of GET number `range` in a reply, or NULL if the
+ * result has fewer rows. */
 const EtcdRow *etcd_row(const EtcdReply *reply, guint range, guint row);
 
 G_END_DECLS

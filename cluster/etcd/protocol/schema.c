@@ -1,4 +1,4 @@
-/* schema.c - see schema.h. */
+/* schema.c - builds and parses the store's etcd keys, and encodes and decodes records. */
 #include "cluster/etcd/protocol/schema.h"
 #include "cluster/etcd/protocol/codec.h"
 
@@ -9,7 +9,7 @@
 #define ROOT_RECORD "0/"
 #define IN_ROOT "1/"
 
-/* ---- keys ---- */
+/* ---- Keys ---- */
 
 EtcdKey etcd_join(const char *table, const char *rest) {
   EtcdKey key;
@@ -47,7 +47,8 @@ EtcdKey etcd_end_of(const char *table) {
 }
 
 EtcdKey etcd_after(const char *key) {
-  return etcd_join(key, "\1"); /* no key has a NUL */
+  /* Keys never contain a NUL byte, so this is the next possible key. */
+  return etcd_join(key, "\1");
 }
 
 guint64 etcd_key_number(const char *table, const char *key, guint i) {
@@ -73,7 +74,7 @@ EtcdKey etcd_directory_table(const char *table, const char *dir) {
   return etcd_join(etcd_join(table, dir).text, *dir == '\0' ? IN_ROOT : "/");
 }
 
-/* ---- records ---- */
+/* ---- Records ---- */
 
 gboolean etcd_has_tail_apart(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_VALUE &&
@@ -84,7 +85,7 @@ static guint64 digest_of(GBytes *bytes) {
   return qfs_digest(g_bytes_get_data(bytes, NULL), g_bytes_get_size(bytes));
 }
 
-/* The numbers of a record, in the order in which they are stored. */
+/* The numeric fields of a record, in the order in which they are stored. */
 // clang-format off
 #define NUMBERS(X)                                                                                 \
   X(kind) X(number) X(timestamp) X(digest) X(object.placement) X(object.unique) X(tail_offset)     \

@@ -1,7 +1,10 @@
-/* schema.h - the keys of a store in etcd, and records as their values. Pure functions.
+/* schema.h - the layout of a store's keys in etcd, and the encoding of records as their values.
  *
- * A table is a range of keys with one beginning. Numbers in keys have 16 hexadecimal digits, but
- * for DIR, which is decimal. An OBJECT is two numbers.
+ * A table is the range of keys that share a prefix. The comment on each table gives the form of
+ * the rest of the key. Numbers in keys have 16 hexadecimal digits, except for DIR, which is
+ * decimal. An OBJECT consists of two numbers.
+ *
+ * Threading: the functions have no shared state.
  */
 #pragma once
 
@@ -9,65 +12,99 @@
 
 G_BEGIN_DECLS
 
-/* Every host watches these. */
+/* Every host watches all keys under this prefix. */
 #define ETCD_WATCHED "fs/"
-#define ETCD_ENTRIES "fs/e/"    /* DIR/NAME: the record of a file or a link */
-#define ETCD_TAILS "fs/v/"      /* DIR/NAME: its tail, if that is too long for a listing */
-#define ETCD_TOMBSTONES "fs/t/" /* DIR/NAME: the record of a deleted name */
-#define ETCD_PLACES "fs/n/"     /* NUMBER: the key of that file */
-#define ETCD_MOVES "fs/moves"   /* put whenever a directory gets another parent */
+#define ETCD_ENTRIES "fs/e/" /* Maps DIR/NAME to the record of a file or hard link. */
+/* Maps DIR/NAME to the file's inline data, if that is too large to include in listings. */
+#define ETCD_TAILS "fs/v/"
+#define ETCD_TOMBSTONES "fs/t/" /* Maps DIR/NAME to the tombstone of a deleted name. */
+#define ETCD_PLACES "fs/n/"     /* Maps a file's NUMBER to the key of that file. */
+/* This key is written whenever a directory moves to another parent. */
+#define ETCD_MOVES "fs/moves"
 
-/* Every host also has all of these in memory. A key that ends with SESSION ends with its lease. */
+/* Every host keeps all keys under this prefix in memory. A key whose last part is a SESSION is
+ * deleted when that session's lease ends. */
 #define ETCD_HOSTS "fs/h/"
-#define ETCD_HEAD "fs/h/head"         /* put by every commit: log/commit.h */
-#define ETCD_GUARDS "fs/h/guard/"     /* SESSION: the epoch that its commits compare */
-#define ETCD_SEATS "fs/h/seat/"       /* CLOCK-ID/SESSION: the name of the host */
-#define ETCD_READ_LEASES "fs/h/read/" /* DIRECTORY/SESSION */
-#define ETCD_ACKS "fs/h/ack/"         /* SESSION: the revision that it has acknowledged */
-#define ETCD_LOCKS "fs/h/lock/"       /* NUMBER/SESSION: its locks on that file */
-#define ETCD_TURNS "fs/h/turn/"       /* HASH/SESSION: it waits to write the key of that hash */
-#define ETCD_PINS "fs/h/pin/"         /* OBJECT/SESSION: it still uses that garbage */
+#define ETCD_HEAD "fs/h/head" /* The head key, which every commit writes (see log/commit.h). */
+/* Maps a SESSION to its guard, the fencing epoch that each of its commits checks. */
+#define ETCD_GUARDS "fs/h/guard/"
+/* Maps CLOCK-ID/SESSION to the host's name. This key, called a seat, reserves the clock ID for
+ * the session. */
+#define ETCD_SEATS "fs/h/seat/"
+/* A key DIRECTORY/SESSION gives the session a read lease on the directory. */
+#define ETCD_READ_LEASES "fs/h/read/"
+/* Maps a SESSION to the revision up to which it has acknowledged commits. */
+#define ETCD_ACKS "fs/h/ack/"
+/* Maps NUMBER/SESSION to the session's locks on the file with that number. */
+#define ETCD_LOCKS "fs/h/lock/"
+/* A key HASH/SESSION shows that the session is waiting for its turn to write the key with that
+ * hash. */
+#define ETCD_TURNS "fs/h/turn/"
+/* A key OBJECT/SESSION shows that the session still uses the object, so it must not be garbage
+ * collected. */
+#define ETCD_PINS "fs/h/pin/"
 
-/* Nobody watches these. */
-#define ETCD_NUMBERS "data/numbers" /* each put takes a block of numbers for files */
-#define ETCD_OBJECTS "data/o/"      /* OBJECT: the `spans` of its newest version */
-#define ETCD_REGIONS "data/r/"      /* OBJECT/REGION: where its chunks are: values/chunk_map.h */
-#define ETCD_PIECES "data/p/"       /* NAME: a piece, in a store without a bucket */
+/* No host watches the following keys. */
+#define ETCD_NUMBERS "data/numbers" /* Each write of this key allocates a block of file numbers. */
+/* Maps an OBJECT to the ID of the last write to it (the `spans` of its newest version). */
+#define ETCD_OBJECTS "data/o/"
+/* Maps OBJECT/REGION to the locations of the chunks in that region (see values/chunk_map.h). */
+#define ETCD_REGIONS "data/r/"
+/* Maps a blob's NAME to its content, in a store without an object store. */
+#define ETCD_PIECES "data/p/"
 #define ETCD_GARBAGE "data/g/"
-#define ETCD_GARBAGE_OBJECTS "data/g/object/"   /* OBJECT: no record names it */
-#define ETCD_GARBAGE_ORPHANS "data/g/orphan/"   /* NUMBER: a file without a name */
-#define ETCD_GARBAGE_PIECES "data/g/pieces/"    /* OBJECT/WRITE: pieces that it replaced */
-#define ETCD_GARBAGE_SESSIONS "data/g/session/" /* SESSION: 1 if its pieces are in the bucket */
+#define ETCD_GARBAGE_OBJECTS "data/g/object/" /* Lists each OBJECT that no record refers to. */
+/* Lists the NUMBER of each file that has no name any more. */
+#define ETCD_GARBAGE_ORPHANS "data/g/orphan/"
+/* Maps OBJECT/WRITE to the list of blobs that the write replaced. */
+#define ETCD_GARBAGE_PIECES "data/g/pieces/"
+/* Lists each SESSION whose unused blobs must be deleted after it ends. The value is 1 if its
+ * blobs are in the object store. */
+#define ETCD_GARBAGE_SESSIONS "data/g/session/"
 
-/* A key as a value, so that nobody has to free it. `f(etcd_key(...).text)` is valid C. */
+/* An etcd key that is passed by value, so that callers need not free it. `f(etcd_key(...).text)`
+ * is valid C. */
 typedef struct {
   char text[QFS_NAME_MAX + 65];
 } EtcdKey;
 
-/* `table` and a number; the same with a slash, which is a table again. */
+/* These functions build a key by appending a number, an object ID or a string to the prefix
+ * `table`. The variants named "table" add a trailing slash, so that the result can be used as a
+ * prefix again. */
 EtcdKey etcd_key(const char *table, guint64 number);
 EtcdKey etcd_table(const char *table, guint64 number);
 EtcdKey etcd_object_key(const char *table, QfsObjectId object);
 EtcdKey etcd_object_table(const char *table, QfsObjectId object);
 EtcdKey etcd_join(const char *table, const char *rest);
-/* The first key behind all of `table`; the first one behind `key`. */
+/* Returns the first key that sorts after all keys with the prefix `table`. */
 EtcdKey etcd_end_of(const char *table);
+/* Returns the first key that sorts after `key`. */
 EtcdKey etcd_after(const char *key);
-/* Number `i` of those that follow `table` in `key`; 0: there is none. */
+/* Parses the number at index `i` among those that follow the prefix `table` in `key`. Returns 0
+ * if the key has fewer numbers. */
 guint64 etcd_key_number(const char *table, const char *key, guint i);
+/* Parses the object ID that follows the prefix `table` in `key`. */
 QfsObjectId etcd_key_object(const char *table, const char *key);
 
-/* For ENTRIES, TAILS and TOMBSTONES: from a key of record.h, and back (borrowed from `etcd_key`);
- * the table of a directory (qfs_dir_text). */
+/* Returns the etcd key for the record key `key` in `table`, which is ETCD_ENTRIES, ETCD_TAILS or
+ * ETCD_TOMBSTONES. */
 EtcdKey etcd_file_key(const char *table, const char *key);
+/* Converts an etcd key made by etcd_file_key back to the record key. The result points into the
+ * argument. */
 const char *etcd_key_file(const char *etcd_key);
+/* Returns the prefix in `table` of all entries of the directory `dir` (formatted by
+ * qfs_dir_text). */
 EtcdKey etcd_directory_table(const char *table, const char *dir);
 
+/* Returns TRUE if the record's inline data is stored separately in ETCD_TAILS. Accepts NULL. */
 gboolean etcd_has_tail_apart(const QfsRecord *record);
+/* Encodes a record as an etcd value. Inline data that is stored separately is represented by its
+ * digest. */
 GBytes *etcd_record_encode(const QfsRecord *record);
-/* `tail` is the value in TAILS, or NULL. *out_is_whole (may be NULL) is FALSE if the record needs
- * one and got none. `seq` becomes `revision`: one at which this was the newest version. Returns a
- * new reference; NULL: a value is damaged. */
+/* Decodes a record and returns a new reference, or NULL if the data is corrupt. `tail` is the
+ * record's inline data from ETCD_TAILS, or NULL. *out_is_whole (optional) is set to FALSE if the
+ * record needs such data and none was given. `revision` is an etcd revision at which this
+ * version was current, and is stored in the record's `seq`. */
 QfsRecord *etcd_record_decode(const char *key, GBytes *value, GBytes *tail, gint64 revision,
                               gboolean *out_is_whole);
 

@@ -1,4 +1,4 @@
-/* txn.c - see txn.h. */
+/* txn.c - builds and frees the data structures that describe an etcd transaction. */
 #include "cluster/etcd/protocol/txn.h"
 
 static void compare_clear(gpointer data) {

@@ -1,7 +1,9 @@
-/* txn.h - a transaction of etcd and its reply, as plain data.
+/* txn.h - an etcd transaction and its reply, as plain data structures.
  *
- * Keys are strings without the store's prefix. A range is [key, end); without `end` it is one key.
- * Source: etcd's API v3, KV.Txn. Threading: one thread at a time uses an object.
+ * Keys are strings without the store's prefix. A range is [key, end), or the single key `key` if
+ * `end` is NULL. Source: KV.Txn in etcd's API v3.
+ *
+ * Threading: only one thread at a time may use an object. These functions do no I/O.
  */
 #pragma once
 
@@ -9,14 +11,18 @@
 
 G_BEGIN_DECLS
 
-/* etcd's default limit for the comparisons, and for the operations of each branch. */
+/* etcd's default limit on the number of comparisons in a transaction, and on the number of
+ * operations in each branch. */
 #define ETCD_OPS_MAX 128
 
 typedef enum {
-  ETCD_REVISION_IS,    /* mod_revision; that of an absent key, or of an empty range, is 0 */
-  ETCD_REVISION_BELOW, /* of a range: of each of its keys */
-  ETCD_VALUE_IS,       /* never true of an absent key */
-  ETCD_VALUE_BELOW,    /* by memcmp; never true of an absent key */
+  /* The key's mod_revision equals the given revision. An absent key or an empty range has
+   * revision 0. */
+  ETCD_REVISION_IS,
+  /* The mod_revision of the key, or of every key in the range, is less than the given revision. */
+  ETCD_REVISION_BELOW,
+  ETCD_VALUE_IS,    /* The key exists and has the given value. */
+  ETCD_VALUE_BELOW, /* The key exists and its value is less than the given value in memcmp order. */
 } EtcdTest;
 
 typedef struct {
@@ -29,24 +35,29 @@ typedef struct {
 typedef struct {
   enum { ETCD_GET, ETCD_PUT, ETCD_DELETE } kind;
   char *key, *end;
-  GBytes *value;      /* PUT */
-  gint64 lease;       /* PUT; 0: none */
-  guint limit;        /* GET; 0: none */
-  gint64 revision;    /* GET: as it was then; 0: now */
-  gboolean keys_only; /* GET */
+  GBytes *value;      /* The value that a PUT stores. */
+  gint64 lease;       /* The lease to which a PUT attaches the key, or 0 for none. */
+  guint limit;        /* Maximum number of rows that a GET returns, or 0 for no limit. */
+  gint64 revision;    /* The revision at which a GET reads, or 0 for the current one. */
+  gboolean keys_only; /* A GET returns only keys, without their values. */
 } EtcdOp;
 
 typedef struct {
-  GArray *compares;         /* EtcdCompare */
-  GArray *then, *otherwise; /* EtcdOp */
+  GArray *compares; /* The conditions of the transaction (EtcdCompare). */
+  /* The operations (EtcdOp) to run if all conditions hold, and if any fails. */
+  GArray *then, *otherwise;
 } EtcdTxn;
 
+/* Creates an empty transaction. */
 EtcdTxn *etcd_txn_new(void);
-void etcd_txn_free(EtcdTxn *txn); /* accepts NULL */
+void etcd_txn_free(EtcdTxn *txn); /* Frees a transaction with its keys and values. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(EtcdTxn, etcd_txn_free)
+/* Returns TRUE if either branch of the transaction contains a put or a delete. */
 gboolean etcd_txn_writes(const EtcdTxn *txn);
 
-/* These copy keys and take values over. A result is valid until the next call. */
+/* The following functions append a condition or an operation to a transaction. They copy keys
+ * and take ownership of values. A returned EtcdOp pointer is valid until the next operation is
+ * appended. */
 void etcd_if_revision(EtcdTxn *txn, EtcdTest test, const char *key, const char *end,
                       gint64 revision);
 void etcd_if_value(EtcdTxn *txn, EtcdTest test, const char *key, GBytes *value);
@@ -56,36 +67,42 @@ void etcd_delete(GArray *ops, const char *key, const char *end);
 
 typedef enum {
   ETCD_OK,
-  ETCD_REFUSED,   /* certainly nothing was done: no connection, no leader, no permission */
-  ETCD_UNKNOWN,   /* no reply: it was done, or is done later, or never */
-  ETCD_NO_SPACE,  /* the transaction that crossed the quota may have been done all the same */
-  ETCD_TOO_BIG,   /* nothing was done */
-  ETCD_COMPACTED, /* the revision is not kept any more */
-  ETCD_NOT_FOUND, /* the lease has ended, or the piece is absent; nothing was done */
+  /* The request certainly had no effect, because there was no connection, leader or permission. */
+  ETCD_REFUSED,
+  /* No reply arrived. The request may have been applied, may be applied later, or may never be. */
+  ETCD_UNKNOWN,
+  /* etcd's quota is exhausted. The transaction that crossed the quota may have been applied
+   * anyway. */
+  ETCD_NO_SPACE,
+  ETCD_TOO_BIG,   /* The request exceeds a size limit and had no effect. */
+  ETCD_COMPACTED, /* The requested revision has been compacted away. */
+  ETCD_NOT_FOUND, /* The lease has ended or the blob does not exist. The request had no effect. */
 } EtcdOutcome;
 
 typedef struct {
   char *key;
-  GBytes *value;   /* in an event NULL: the key was deleted */
-  GBytes *before;  /* of an event; NULL: the key was absent */
-  gint64 revision; /* mod_revision */
-  gint64 version;  /* puts since the key was created */
+  GBytes *value;   /* The key's value. In a watch event, NULL means that the key was deleted. */
+  GBytes *before;  /* In a watch event, the previous value, or NULL if the key was absent. */
+  gint64 revision; /* The revision that last modified the key (mod_revision). */
+  gint64 version;  /* Number of puts since the key was created. */
 } EtcdRow;
 
-GArray *etcd_rows_new(void); /* of EtcdRow; it owns what they point to */
+/* Creates an empty array of EtcdRow that owns the keys and values of its rows. */
+GArray *etcd_rows_new(void);
 
 typedef struct {
   EtcdOutcome outcome;
-  const char *reason; /* unless ETCD_OK: one line without secrets */
-  gboolean succeeded; /* all comparisons held */
-  gint64 revision;    /* of etcd, after the transaction */
-  GPtrArray *ranges;  /* the rows of each GET of the branch that ran, in order: etcd_rows_new */
+  const char *reason; /* A one-line error message without secrets, unless the outcome is ETCD_OK. */
+  gboolean succeeded; /* All conditions of the transaction held. */
+  gint64 revision;    /* etcd's revision after the transaction. */
+  GPtrArray *ranges;  /* One array of EtcdRow for each GET in the branch that ran, in order. */
   gint64 lease, ttl_s;
-  GBytes *data;     /* of a piece */
-  GPtrArray *names; /* of pieces */
+  GBytes *data;     /* The bytes read from a blob in the object store. */
+  GPtrArray *names; /* The blob names returned by a listing of the object store. */
 } EtcdReply;
 
-/* The reply is borrowed. Its arrays and bytes may be referenced. */
+/* Receives the reply to a request. The reply is borrowed, but the callee may take references to
+ * its arrays and bytes. */
 typedef void (*EtcdDone)(const EtcdReply *reply, gpointer user_data);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* call.c - see call.h. */
+/* call.c - the life cycle of a request in the host: deadlines, per-key write queues and answers. */
 #include "cluster/etcd/requests/call.h"
 
 static gint64 timeout_us(const EtcdCall *call) {
@@ -51,8 +51,9 @@ void etcd_call_answer(EtcdCall *call, QfsStatus status) {
 
 static void time_out(EtcdCall *call) {
   EtcdCommit *commit = call->commit;
-  if (commit != NULL &&
-      commit->is_reported) { /* cluster/multihost.h S1: the answer will not report it */
+  if (commit != NULL && commit->is_reported) {
+    /* A timed-out request does not report its change, so the listener must be notified of it
+     * instead. */
     commit->is_reported = FALSE;
     if (commit->events != NULL)
       etcd_tell_listener(&call->host->audience, commit->events, NULL);
@@ -77,7 +78,7 @@ void etcd_call_cut_off(EtcdCall *call) {
   call_free(call);
 }
 
-/* ---- waiting ---- */
+/* ---- Deadlines and waiting ---- */
 
 static void extend(gpointer data, gpointer now_us) {
   EtcdCall *call = data;
@@ -122,7 +123,8 @@ void etcd_call_leave_line(EtcdCall *call) {
 gboolean etcd_call_may_commit(EtcdCall *call) {
   if (call->host->session.full_us >= call->since_us)
     etcd_call_answer(call, QFS_NO_SPACE);
-  /* A commit at the deadline would turn a refusal into an unknown outcome. */
+  /* Do not commit once the deadline has passed, because that would turn a definite refusal into
+   * an unknown outcome. */
   return call->request != NULL && call->host->stepped_us < call->deadline_us &&
          etcd_session_may_write(&call->host->session);
 }

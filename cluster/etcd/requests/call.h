@@ -1,9 +1,12 @@
-/* call.h - a request while the host serves it, and the parts of the host that it uses.
+/* call.h - the state of a request while the host serves it (a call), and the host structure that
+ * calls share.
  *
- * The host steps its calls in the order of their arrival, after each reply, event and tick. A call
- * is answered by its deadline. One that has sent a commit goes on until the outcome is known.
+ * The host runs the step function of each call, in order of arrival, after every reply, watch
+ * event and timer tick. Every request is answered by its deadline. A call that has sent a commit
+ * continues after that until the outcome is known.
  *
- * Threading: the thread of the environment.
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -21,27 +24,28 @@ G_BEGIN_DECLS
 struct EtcdHost {
   const QfsEngineConfig *config;
   EtcdIo io;
-  /* log/ */
+  /* The components in log/, which follow and write etcd's history. */
   EtcdMirror mirror;
   EtcdSession session;
   EtcdCommits commits;
   EtcdNumbers numbers;
-  /* coherence/ */
+  /* The components in coherence/, which coordinate caches and locks between hosts. */
   EtcdAudience audience;
   EtcdVisibility visibility;
   EtcdReadLeases read_leases;
   EtcdLocks locks;
-  /* values/, gc/ */
+  /* The components in values/ and gc/, which cache and collect the data of large values. */
   EtcdCache chunks;
   EtcdPins pins;
   EtcdCollector collector;
-  /* requests/ */
+  /* The state of the requests in progress. */
   GQueue calls;
-  GHashTable *lines;  /* key -> GQueue of the calls that are to write it */
-  GHashTable *staged; /* QfsObjectId.unique -> a QfsRecord with what was staged so far */
+  GHashTable *lines; /* Maps a key to the GQueue of calls that are waiting to write it. */
+  /* Maps QfsObjectId.unique to a QfsRecord that describes the data staged so far. */
+  GHashTable *staged;
   QfsEngineCounters count;
   guint64 conflicts;
-  /* host.c */
+  /* The state that host.c maintains. */
   gint64 stepped_us, awake_since_us;
   gboolean is_tight, is_closed;
 };
@@ -49,50 +53,66 @@ struct EtcdHost {
 typedef struct EtcdCall EtcdCall;
 
 typedef struct {
-  gsize size; /* of a struct that begins with an EtcdCall, and begins zeroed */
+  /* Size of the call's state, a zero-initialized struct whose first member is an EtcdCall. */
+  gsize size;
   void (*step)(EtcdCall *call);
-  void (*clear)(EtcdCall *call); /* or NULL */
+  void (*clear)(EtcdCall *call); /* Frees the resources of the call. May be NULL. */
 } EtcdCallKind;
 
 struct EtcdCall {
   const EtcdCallKind *kind;
   EtcdHost *host;
-  QfsRequest *request; /* NULL: it was answered */
-  EtcdCommit *commit;  /* NULL: none is under way. The call ends when both are NULL */
-  gint64 since_us;     /* the answer shows all that was acknowledged by then */
+  QfsRequest *request; /* The request being served, or NULL once it was answered. */
+  /* The commit in flight, or NULL. The call ends when it has neither a request nor a commit. */
+  EtcdCommit *commit;
+  gint64 since_us; /* The answer must reflect all changes acknowledged before this time. */
   gint64 deadline_us;
-  gboolean awaits_bucket; /* as of this step; then the deadline means QFS_IO */
-  char *line;             /* the key for which it stands in line; NULL: none */
-  GList link;             /* in host->calls */
+  /* The last step was waiting for the object store, so a timeout is reported as QFS_IO. */
+  gboolean awaits_bucket;
+  char *line; /* The key in whose write queue the call is waiting, or NULL. */
+  GList link; /* Link in host->calls. */
 };
 
-extern const EtcdCallKind etcd_call_get;                    /* get.c */
-extern const EtcdCallKind etcd_call_change;                 /* change.c */
-extern const EtcdCallKind etcd_call_list;                   /* list.c */
-extern const EtcdCallKind etcd_call_read, etcd_call_seek;   /* read.c */
-extern const EtcdCallKind etcd_call_stage;                  /* stage.c */
-extern const EtcdCallKind etcd_call_lock, etcd_call_unlock; /* lock.c */
+extern const EtcdCallKind etcd_call_get;    /* Serves GET requests (get.c). */
+extern const EtcdCallKind etcd_call_change; /* Serves requests that write records (change.c). */
+extern const EtcdCallKind etcd_call_list;   /* Serves LIST requests (list.c). */
+/* Serve READ and SEEK requests (read.c). */
+extern const EtcdCallKind etcd_call_read, etcd_call_seek;
+extern const EtcdCallKind etcd_call_stage; /* Serves writes that stage chunks (stage.c). */
+/* Serve requests to acquire and to release file locks (lock.c). */
+extern const EtcdCallKind etcd_call_lock, etcd_call_unlock;
 
+/* Creates a call for `request`, starts its deadline and appends it to the host's calls. */
 EtcdCall *etcd_call_new(EtcdHost *host, const EtcdCallKind *kind, QfsRequest *request);
-/* Frees the call if it has ended. */
+/* Advances the call, and times out its request if the deadline has passed. Frees the call if it
+ * has ended. */
 void etcd_call_step(EtcdCall *call);
-/* Answers it as at its deadline, and frees it. */
+/* Answers the call's request as if it had timed out, and frees the call. */
 void etcd_call_cut_off(EtcdCall *call);
 
-/* Does nothing if it was answered before. */
+/* Completes the call's request with `status`. Does nothing if the request was already answered. */
 void etcd_call_answer(EtcdCall *call, QfsStatus status);
-/* A step of several has succeeded: the deadline begins anew. */
+/* Restarts the deadline of a call that has made progress, and of the calls queued to write the
+ * same key. */
 void etcd_call_progress(EtcdCall *call);
-/* visibility.h V2. While etcd answers, this wait has no deadline: it ends with a lease. */
+/* Returns TRUE if the answer may reveal the commits up to `revision`, because all hosts with
+ * read leases have acknowledged them. As long as etcd responds, waiting for this does not time
+ * out: an unresponsive host eventually loses its lease. */
 gboolean etcd_call_may_show(EtcdCall *call, gint64 revision);
-/* Is the call the first of those that write request->key? */
+/* Adds the call to the queue of writers of request->key if needed, and returns TRUE if it is
+ * first in that queue. */
 gboolean etcd_call_is_first(EtcdCall *call);
+/* Removes the call from its key's queue of writers, if it is queued. */
 void etcd_call_leave_line(EtcdCall *call);
-/* May it send a commit now? If etcd is full, it is answered. */
+/* Returns TRUE if the call may send a commit now. If etcd is too full to grant a session,
+ * answers the request with QFS_NO_SPACE. */
 gboolean etcd_call_may_commit(EtcdCall *call);
 
-/* stage.c: what was staged of `object`, borrowed; NULL: nothing. */
+/* Returns the record that describes the data staged so far for `object` (borrowed), or NULL if
+ * there is none. */
 const QfsRecord *etcd_staged_find(const EtcdHost *host, QfsObjectId object);
+/* Forgets and unpins a staged object. It is then garbage collected unless a write has published
+ * it. */
 void etcd_staged_forget(EtcdHost *host, QfsObjectId object);
 
 G_END_DECLS

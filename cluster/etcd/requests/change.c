@@ -1,28 +1,32 @@
-/* change.c - every request that may write records: decide, store pieces, commit, answer.
+/* change.c - serves every request that may write records.
  *
- * After a conflict it all begins again. A decision without writes counts only on a mirror that is
- * confirmed, since no commit checks it.
+ * A change runs the rule, stores any blobs, commits, and answers. After a conflict it starts
+ * again. A decision without writes has no commit to validate it, so it is accepted only after
+ * the mirror (the host's copy of the keys) was confirmed to be current.
  */
 #include "cluster/etcd/coherence/fairness.h"
 #include "cluster/etcd/requests/transaction.h"
 #include "cluster/etcd/values/upload.h"
 
-/* Chunks that are gone for so many runs in a row were not just replaced. */
+/* A request fails if the chunks of its file are missing in this many consecutive attempts,
+ * because a concurrent overwrite is then an unlikely cause. */
 #define MISSES_MAX 3
 
 typedef struct {
   EtcdCall call;
   enum { DECIDING, STORING, COMMITTING, SHOWING } phase;
   EtcdTransaction transaction;
-  guint64 session;       /* of the decision */
-  EtcdUpload *upload;    /* the chunks of its plan */
-  EtcdDownload *adopted; /* an object that it takes out of the garbage: a staged or a kept one */
+  guint64 session;    /* The session under which the rule made its decision. */
+  EtcdUpload *upload; /* Uploads the chunks of the write, or is NULL if there are none. */
+  /* Verifies that an object which the write takes off the garbage list still exists. This is a
+   * staged object or the data of an unlinked open file. */
+  EtcdDownload *adopted;
   QfsObjectId staged;
   EtcdTurn turn;
   guint conflicts, misses;
   gboolean needs_confirmation;
-  gboolean is_writing;  /* read_leases.h D3 */
-  gboolean may_be_done; /* a commit was sent, and is not known to have failed */
+  gboolean is_writing;  /* The written keys are currently excluded from this host's read leases. */
+  gboolean may_be_done; /* A commit was sent and is not known to have failed. */
 } Change;
 
 static void set_writing(Change *change, gboolean is_writing) {
@@ -44,7 +48,8 @@ static void forget_decision(Change *change) {
   change->phase = DECIDING;
 }
 
-/* locks.h X2. */
+/* Returns TRUE if the call may commit now, which requires that the current session has published
+ * all of this host's file locks. Fails the request with QFS_IO if a lock was lost. */
 static gboolean may_commit(EtcdCall *call) {
   EtcdLocks *locks = &call->host->locks;
   if (etcd_locks_count_lost(locks) > 0 && !BROKEN(etcd_write_after_lost_lock)) {
@@ -56,7 +61,7 @@ static gboolean may_commit(EtcdCall *call) {
          (etcd_locks_are_published(locks) || BROKEN(etcd_write_before_locks));
 }
 
-/* ---- the phases; FALSE: the call waits, or was answered ---- */
+/* ---- The phases of a change. Each returns FALSE if the call must wait or was answered. ---- */
 
 static void begin_storing(Change *change) {
   EtcdHost *host = change->call.host;
@@ -121,7 +126,8 @@ static void send_commit(Change *change) {
   change->phase = COMMITTING;
 }
 
-/* The chunks of the version that the rule saw are gone. */
+/* Restarts the request because the chunks of the version that the rule saw no longer exist.
+ * Fails the request after MISSES_MAX attempts. */
 static gboolean decide_anew(Change *change) {
   EtcdCall *call = &change->call;
   if (++change->misses == MISSES_MAX) {
@@ -138,7 +144,8 @@ static gboolean decide_anew(Change *change) {
 static gboolean store(Change *change) {
   EtcdCall *call = &change->call;
   QfsStatus status = QFS_OK;
-  if (change->session != call->host->session.id) { /* upload.h U2 */
+  /* Start again if the session has changed, because the blobs of an ended session are garbage. */
+  if (change->session != call->host->session.id) {
     forget_decision(change);
     return TRUE;
   }
@@ -182,7 +189,8 @@ static gboolean await_commit(Change *change) {
   return call->request != NULL;
 }
 
-/* A file that this request has left without a name stays until the host removes it. */
+/* Pins a file that this request has preserved without a name, so that it is not garbage
+ * collected until this host releases it. */
 static void pin_if_kept(EtcdCall *call, const QfsRecord *file) {
   const gboolean keeps = call->request->type == QFS_REQUEST_KEEP || call->request->keep != NULL;
   if (keeps && qfs_record_exists(file) && qfs_key_is_in(file->key, QFS_ORPHAN_DIR))
@@ -196,7 +204,8 @@ static gboolean show(Change *change) {
   if (call->request != NULL) {
     if (!etcd_call_may_show(call, change->transaction.revision))
       return FALSE;
-    /* The importer clears the name and asks again, or discards its pieces itself. */
+    /* Keep the staged object. The importer either deletes the name and retries, or discards the
+     * object itself. */
     if (decision->status == QFS_EXISTS && (call->request->flags & QFS_WRITE_IMPORT))
       change->staged = (QfsObjectId){0};
     pin_if_kept(call, decision->record);

@@ -1,4 +1,5 @@
-/* get.c - GET: answers from the mirror, under a read lease or once it is confirmed. */
+/* get.c - serves GET from the host's mirror of the keys, under a read lease or after confirming
+ * that the mirror is current. */
 #include "cluster/etcd/requests/transaction.h"
 
 static gboolean is_confirmed(EtcdCall *call) {

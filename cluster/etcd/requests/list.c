@@ -1,4 +1,5 @@
-/* list.c - LIST: one range of etcd. The mirror keeps the entries for the lookups that follow. */
+/* list.c - serves LIST with a range read from etcd, and caches the entries for the lookups that
+ * usually follow. */
 #include "cluster/etcd/requests/call.h"
 
 #include <string.h>

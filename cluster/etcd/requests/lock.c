@@ -1,4 +1,4 @@
-/* lock.c - LOCK: taking, testing and releasing the locks of coherence/locks.h. */
+/* lock.c - serves LOCK requests, which acquire, test and release file locks (coherence/locks.h). */
 #include "cluster/etcd/requests/call.h"
 
 #define WAIT_US 200000
@@ -10,9 +10,11 @@ typedef struct {
   gboolean has_begun;
 } Lock;
 
-/* ---- taking ---- */
+/* ---- Acquiring a lock ---- */
 
-/* A commit that the mirror has missed may be of a session that is over: it is made again. */
+/* Polls the commit that publishes a lock, and returns TRUE if the request must try again. The
+ * lock is granted only if the watch delivered the commit, because a commit that the mirror
+ * skipped may belong to a session that has ended. */
 static gboolean await_commit(Lock *lock) {
   EtcdCall *call = &lock->call;
   QfsStatus status;
@@ -30,7 +32,8 @@ static gboolean await_commit(Lock *lock) {
 static void refuse(Lock *lock, const QfsLock *other) {
   EtcdCall *call = &lock->call;
   QfsRequest *request = call->request;
-  /* As flock(2) does: else two who convert their shared locks would wait for each other. */
+  /* Release the owner's existing lock first, as flock(2) does. Otherwise two processes that
+   * upgrade their shared locks would deadlock. */
   if (request->lock.is_flock && !(request->flags & QFS_LOCK_TEST))
     etcd_locks_release(&call->host->locks, lock->number, &request->lock);
   if (!etcd_mirror_confirm(&call->host->mirror, call->since_us))
@@ -67,7 +70,7 @@ static void step_lock(EtcdCall *call) {
 
 const EtcdCallKind etcd_call_lock = {sizeof(Lock), step_lock, NULL};
 
-/* ---- releasing ---- */
+/* ---- Releasing a lock ---- */
 
 static void step_unlock(EtcdCall *call) {
   Lock *lock = (Lock *)call;

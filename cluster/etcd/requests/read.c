@@ -1,4 +1,5 @@
-/* read.c - READ and SEEK: the bytes and the holes of the version that the request names. */
+/* read.c - serves READ and SEEK, which return the bytes and locate the holes of a given version
+ * of a value. */
 #include "cluster/etcd/requests/call.h"
 #include "cluster/etcd/values/download.h"
 
@@ -21,7 +22,7 @@ static void clear(EtcdCall *call) {
   g_clear_pointer(&((Read *)call)->download, etcd_download_free);
 }
 
-/* ---- READ ---- */
+/* ---- READ requests ---- */
 
 static gboolean download_chunks(Read *read, guint64 first, guint n) {
   if (!etcd_download_regions(download_of(read), first, first + n - 1, 0))
@@ -62,7 +63,7 @@ static void step_read(EtcdCall *call) {
 
 const EtcdCallKind etcd_call_read = {sizeof(Read), step_read, clear};
 
-/* ---- SEEK ---- */
+/* ---- SEEK requests ---- */
 
 static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean to_hole) {
   const guint64 end = record->tail_offset + g_bytes_get_size(record->tail);
@@ -71,7 +72,8 @@ static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean to
   return offset < end ? offset : record->attr.size;
 }
 
-/* Moves request->offset as far as the loaded regions go. TRUE: it is what was sought. */
+/* Advances request->offset through the loaded regions of the chunk map. Returns TRUE if it has
+ * found the requested hole or data. */
 static gboolean seek_in_chunks(const EtcdDownload *download, QfsRequest *request,
                                gboolean to_hole) {
   const guint64 index = etcd_download_seek(download, request->offset / QFS_CHUNK_SIZE, to_hole);

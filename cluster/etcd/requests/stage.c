@@ -1,7 +1,9 @@
-/* stage.c - QFS_WRITE_STAGE: chunks of an object that no record names yet.
+/* stage.c - serves QFS_WRITE_STAGE, which uploads chunks of an object that no record refers to
+ * yet.
  *
- * A staged object is garbage from its beginning, and this host pins it. The write that publishes it
- * takes it out of the garbage. So nothing stays of a host that dies before.
+ * A staged object is listed as garbage from the start, and this host pins it. The write that
+ * publishes the object removes it from the garbage list. If the host dies before that, the
+ * object is collected.
  */
 #include "cluster/etcd/requests/call.h"
 #include "cluster/etcd/values/upload.h"
@@ -9,11 +11,13 @@
 typedef struct {
   EtcdCall call;
   guint64 session;
-  /* Before and after this request. `attr.size` counts the stored bytes. */
+  /* The state of the staged object before and after this request. Here `attr.size` counts the
+   * stored bytes. */
   QfsRecord *base, *record;
   QfsPlan *plan;
   EtcdUpload *upload;
-  EtcdDownload *check; /* that the object was not collected while the host was away */
+  /* Verifies that the object was not garbage collected while this host was unavailable. */
+  EtcdDownload *check;
   gboolean may_be_done;
 } Stage;
 
@@ -78,7 +82,8 @@ static void store(Stage *stage) {
     etcd_call_answer(call, QFS_INVALID);
     return;
   }
-  if (stage->session != call->host->session.id) /* upload.h U2 */
+  /* Start again if the session has changed, because the blobs of an ended session are garbage. */
+  if (stage->session != call->host->session.id)
     clear(call);
   if (stage->upload == NULL)
     begin(stage, base);

@@ -1,4 +1,5 @@
-/* transaction.c - see transaction.h. */
+/* transaction.c - answers a rule's queries from the mirror, fetches missing keys, and collects
+ * the conditions for the commit. */
 #include "cluster/etcd/requests/transaction.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/upload.h"
@@ -6,7 +7,7 @@
 
 #include <string.h>
 
-/* The directories in the note of a commit take about so many bytes at most. */
+/* Approximate size limit for the ancestor directory records that are attached to a commit. */
 #define DIRECTORIES_BYTES_MAX 16384
 #define DIRECTORY_BYTES 80
 
@@ -14,7 +15,7 @@ static EtcdMirror *mirror_of(const EtcdTransaction *t) {
   return &t->call->host->mirror;
 }
 
-/* ---- reading the mirror ---- */
+/* ---- Reading from the mirror ---- */
 
 static void want(EtcdTransaction *t, const char *key) {
   if (etcd_mirror_get(mirror_of(t), key) == NULL)
@@ -22,7 +23,8 @@ static void want(EtcdTransaction *t, const char *key) {
   t->waits = TRUE;
 }
 
-/* NULL: not known. `holds`: the key has to stay as it is until the commit. */
+/* Returns the mirror's entry for `key`, or NULL if it is not cached. If `holds` is set, the
+ * commit will require the key to be unchanged. */
 static const EtcdSlot *look(EtcdTransaction *t, const char *key, gboolean holds) {
   const EtcdSlot *slot = etcd_mirror_get(mirror_of(t), key);
   if (slot == NULL)
@@ -83,7 +85,7 @@ static gboolean read_numbered(EtcdTransaction *t, guint64 number, gboolean holds
   return in.is_damaged ? refuse_damaged(t, slot) : read_record(t, key, FALSE, out);
 }
 
-/* ---- the questions of kv.h ---- */
+/* ---- The queries of QfsTxnOps ---- */
 
 static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
@@ -102,7 +104,8 @@ static gboolean ask_numbered(QfsTxn *txn, guint64 number, const QfsRecord **out)
   return read_numbered((EtcdTransaction *)txn, number, FALSE, out);
 }
 
-/* One comparison holds all parents, however many they are. */
+/* Looks up a directory by number. A single condition on ETCD_MOVES ensures that no directory has
+ * changed its parent, however many ancestors the rule reads. */
 static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
   if (hold == QFS_HOLD_PARENT && !t->holds_parents && !BROKEN(etcd_moves_not_compared))
@@ -123,7 +126,8 @@ static void probe(EtcdTransaction *t, guint64 number, const char *table) {
   t->waits = TRUE;
 }
 
-/* The mirror cannot show that a directory is empty; but it can show one entry. */
+/* Checks whether a directory is empty. The mirror caches only some keys, so it can prove that an
+ * entry exists, but emptiness needs a read from etcd. */
 static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
   EtcdTransaction *t = (EtcdTransaction *)txn;
   g_autofree char *dir = qfs_dir_text(number);
@@ -173,7 +177,7 @@ static void name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     etcd_name_write(&t->call->host->session, record);
 }
 
-/* ---- running ---- */
+/* ---- Running the rule ---- */
 
 static gboolean add_directories_above(EtcdTransaction *t, const char *key) {
   gsize bytes = 0;

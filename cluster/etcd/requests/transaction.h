@@ -1,10 +1,15 @@
-/* transaction.h - kv.h over etcd: runs a rule on the mirror, and makes a transaction of its result.
+/* transaction.h - implements kv.h for etcd by running a rule against the mirror and building an
+ * etcd transaction from the result.
  *
- * A rule sees one revision (mirror.h M1). A question that the mirror cannot answer is fetched, and
- * the rule runs again. Each answer becomes a comparison, so the commit fails if the mirror was
- * behind. Source: optimistic concurrency control, Kung and Robinson, 1981.
+ * A rule sees the store at one revision, that of the mirror (the host's copy of the keys). If
+ * the rule needs a key that the mirror lacks, the key is fetched and the rule runs again. Each
+ * read that must stay valid becomes a condition of the etcd transaction, so the commit fails if
+ * the mirror was outdated. Source: optimistic concurrency control, Kung and Robinson, 1981.
  *
- * Threading: the thread of the environment.
+ * Errors: corrupt data makes the decision fail with QFS_IO.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -13,35 +18,42 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  QfsTxn decision;     /* first: the rule's pointer is one to this */
-  EtcdTxn *txn;        /* the comparisons of the last run; NULL for a GET */
-  gint64 revision;     /* of the newest commit that it saw */
-  gboolean is_leased;  /* read leases cover all that it saw */
-  gboolean lacks_tail; /* QFS_GET_ATTRS */
+  /* The rule's decision. This must be the first member, because the callbacks cast a QfsTxn
+   * pointer to this struct. */
+  QfsTxn decision;
+  /* The etcd transaction with the conditions from the rule's last run, or NULL for a GET. */
+  EtcdTxn *txn;
+  gint64 revision;     /* Revision of the newest commit that the rule saw. */
+  gboolean is_leased;  /* Read leases cover all keys that the rule read. */
+  gboolean lacks_tail; /* The record's inline data was not fetched, as QFS_GET_ATTRS allows. */
   gboolean names_chunks;
-  GPtrArray *directories; /* above the keys of its events */
+  GPtrArray *directories; /* Records of the ancestor directories of the changed keys. */
 
-  /* private */
+  /* The remaining fields are private to transaction.c. */
   EtcdCall *call;
-  GPtrArray *records; /* that the rule has borrowed */
-  GPtrArray *wanted;  /* keys that are being fetched */
+  GPtrArray *records; /* The records that the rule has borrowed. */
+  GPtrArray *wanted;  /* The keys that are being fetched from etcd. */
   EtcdFuture *fetch;
-  guint64 number; /* for a new file, the same in each run */
+  /* The number allocated for a new file, which is reused when the rule runs again. */
+  guint64 number;
   gboolean waits, holds_parents;
   struct {
-    guint64 number; /* of the directory that was looked into */
-    char *entry;    /* the key of an entry that it had; NULL: it was empty */
-    guint64 asked;  /* the directory of `future` */
+    guint64 number; /* The directory that was last checked for emptiness. */
+    char *entry;    /* Key of an entry found in the directory, or NULL if it was empty. */
+    guint64 asked;  /* The directory whose emptiness check is in flight. */
     EtcdFuture *future;
   } probe;
 } EtcdTransaction;
 
-/* Runs the rule of call->request on a transaction that began zeroed. FALSE: call it again. */
+/* Runs the rule for call->request. The transaction must be zeroed before its first use. Returns
+ * FALSE if the rule is waiting for data from etcd, in which case the caller tries again at its
+ * next step. */
 gboolean etcd_transaction_run(EtcdTransaction *transaction, EtcdCall *call);
-/* Frees what it has. It may run again. */
+/* Frees the resources of the transaction, which can then be run again. */
 void etcd_transaction_clear(EtcdTransaction *transaction);
 
-/* writes.c: adds the puts and deletes of the decision to `txn`, but for those of an upload. */
+/* Adds the puts and deletes for the records of a decision to `txn`. Changes of the chunk map are
+ * added separately by etcd_upload_add_to. */
 void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn);
 
 G_END_DECLS

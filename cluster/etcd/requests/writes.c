@@ -1,4 +1,5 @@
-/* writes.c - the records of a decision as puts and deletes of the keys in schema.h. */
+/* writes.c - translates the records that a rule writes into etcd puts and deletes (see
+ * schema.h). */
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/requests/transaction.h"
 
@@ -10,7 +11,8 @@ static gboolean is_same_file(const QfsRecord *a, const QfsRecord *b) {
   return is_file(a) && is_file(b) && a->number == b->number;
 }
 
-/* Nobody can name a key of the store's own again, so it needs no tombstone. */
+/* Writes a record as a directory entry or as a tombstone. A deleted internal key gets no
+ * tombstone, because no later request can refer to it. */
 static void write_record(GArray *ops, const QfsRecord *base, const QfsRecord *record) {
   const gboolean exists = qfs_record_exists(record);
   const EtcdKey entry = etcd_file_key(ETCD_ENTRIES, record->key);
@@ -21,7 +23,9 @@ static void write_record(GArray *ops, const QfsRecord *base, const QfsRecord *re
     etcd_delete(ops, exists ? tombstone.text : entry.text, NULL);
 }
 
-/* Other hosts find the tail of a replaced value in the event of its key (QfsForeignWrite). */
+/* Updates the separately stored inline data of a record. A write that replaces the value
+ * rewrites the key even if the data is unchanged, because other hosts take the old data from
+ * that key's watch event. */
 static void write_tail(GArray *ops, const QfsRecord *base, const QfsRecord *record,
                        gboolean replaces) {
   const EtcdKey key = etcd_file_key(ETCD_TAILS, record->key);
@@ -41,7 +45,8 @@ static void write_place(GArray *ops, const QfsRecord *record) {
     etcd_put(ops, etcd_key(ETCD_GARBAGE_ORPHANS, record->number).text, qfs_bytes_none());
 }
 
-/* The next version of `file`, at whichever key; NULL: the file is gone. */
+/* Returns the version of `file` that the decision writes under any key, or NULL if the file is
+ * deleted. */
 static const QfsRecord *next_of(const QfsTxn *decision, const QfsRecord *file) {
   for (guint i = 0; i < decision->n_writes; i++)
     if (is_same_file(decision->writes[i].record, file))

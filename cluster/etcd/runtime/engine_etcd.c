@@ -1,8 +1,9 @@
-/* engine_etcd.c - engine.h over etcd: one thread runs the host and its network.
+/* engine_etcd.c - implements engine.h for etcd with one thread that runs the host and its
+ * network.
  *
- * Other threads queue their requests. The engine's thread holds `state_lock` except while it polls
- * or calls the engine's user. So `status` reads the live state from any thread, and waits neither
- * for the network nor for a lock of the user.
+ * Other threads queue their requests for this thread. It holds `state_lock` at all times, except
+ * while it polls or runs a callback of the engine's user. Any thread can therefore read the live
+ * status without waiting for the network or for one of the user's locks.
  */
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/runtime/open_store.h"
@@ -14,37 +15,42 @@ typedef struct {
   enum { JOB_SUBMIT, JOB_DISCARD, JOB_CLOSE } kind;
   QfsRequest *request;
   QfsObjectId object;
-  gint64 deadline_us; /* JOB_CLOSE */
+  gint64 deadline_us; /* For JOB_CLOSE, the time by which closing must finish. */
 } Job;
 
 typedef struct {
   QfsEngine engine;
-  GPtrArray *strings; /* of engine.config */
+  GPtrArray *strings; /* Owns the copies of the strings in engine.config. */
   GThread *thread;
   GMainContext *context;
   GAsyncQueue *jobs;
-  GAsyncQueue *opened; /* gets one item when `error` tells how opening went */
+  /* Receives one item when opening has finished and `error` holds the result. */
+  GAsyncQueue *opened;
   GError *error;
-  gint is_lost; /* atomic: etcd was wiped or restored */
+  gint is_lost; /* TRUE if etcd was wiped or restored from a backup. Accessed atomically. */
 
   GMutex state_lock;
   Network *network;
   EtcdHost *host;
   char *uuid;
   gboolean is_new;
-  GHashTable *dones;        /* QfsRequest at the host -> the user's `done` */
-  gint64 close_deadline_us; /* 0: the engine is not closing */
+  GHashTable *dones; /* Maps each request in progress to its original `done` callback. */
+  /* Time by which closing must finish, or 0 if the engine is not closing. */
+  gint64 close_deadline_us;
 
-  GRecMutex callback_lock; /* held while one of these runs; taken before state_lock */
+  /* Protects the listener and the watcher, and is held while either runs. It is taken before
+   * state_lock. */
+  GRecMutex callback_lock;
   QfsForeignFunc listener;
   QfsChangeFunc watcher;
   gpointer listener_data, watcher_data;
 } Runtime;
 
-/* Set on the engine's thread, for the callbacks that carry no data of ours. */
+/* The runtime of the current thread, set only on the engine's thread. It is for callbacks that
+ * have no user data argument available. */
 static _Thread_local Runtime *this_runtime;
 
-/* ---- calls to the user ---- */
+/* ---- Callbacks to the engine's user ---- */
 
 static void on_foreign(const QfsForeignWrite *writes, guint n, gpointer data) {
   Runtime *runtime = data;
@@ -75,7 +81,7 @@ static void on_done(QfsRequest *request, gpointer user_data) {
   g_mutex_lock(&runtime->state_lock);
 }
 
-/* ---- the engine's thread ---- */
+/* ---- The engine's thread ---- */
 
 static gboolean is_closing(const Runtime *runtime) {
   return runtime->close_deadline_us != 0;
@@ -100,7 +106,8 @@ static gboolean prepare_jobs(GSource *source, int *timeout_ms) {
   return has_jobs(source);
 }
 
-/* Jobs that come meanwhile wait for the next turn, so that the sockets get theirs. */
+/* Runs the jobs that are currently queued. Jobs that arrive meanwhile wait for the next
+ * iteration of the main loop, so that the sockets are not starved. */
 static gboolean run_jobs(GSource *source, GSourceFunc unused, gpointer user_data) {
   Runtime *runtime = this_runtime;
   for (int left = g_async_queue_length(runtime->jobs); left > 0; left--) {
@@ -216,7 +223,7 @@ static gpointer run_thread(gpointer data) {
   return NULL;
 }
 
-/* ---- QfsEngineOps ---- */
+/* ---- The operations of QfsEngineOps ---- */
 
 static Runtime *runtime_of(QfsEngine *engine) {
   return (Runtime *)engine;
@@ -268,7 +275,8 @@ static void op_listen(QfsEngine *engine, QfsForeignFunc func, gpointer user_data
   g_rec_mutex_unlock(&runtime->callback_lock);
 }
 
-/* The listener and `current_us` tell what is valid. */
+/* Returns a constant generation number, because this engine invalidates caches through the
+ * listener and `current_us` instead. */
 static guint64 op_validity(QfsEngine *engine) {
   return 1;
 }
@@ -321,7 +329,7 @@ static const QfsEngineOps ops = {
     .has_lost_lock = op_has_lost_lock,
 };
 
-/* ---- opening ---- */
+/* ---- Opening the engine ---- */
 
 static void copy_config(Runtime *runtime, const QfsEngineConfig *config) {
   QfsEngineConfig *copy = &runtime->engine.config;
@@ -340,7 +348,8 @@ static void copy_config(Runtime *runtime, const QfsEngineConfig *config) {
   }
 }
 
-/* Signals are for the threads of the program. Those that report a crash stay. */
+/* Starts the engine's thread with signals blocked, so that the program's other threads handle
+ * them. SIGSEGV and SIGBUS stay unblocked because they report crashes. */
 static void start_thread(Runtime *runtime) {
   sigset_t blocked, before;
   sigfillset(&blocked);

@@ -1,4 +1,4 @@
-/* network.c - see network.h. */
+/* network.c - implements the host's environment (env.h) with the etcd and S3 clients in client/. */
 #include "cluster/etcd/runtime/network.h"
 
 #include "cluster/etcd/host.h"

@@ -1,6 +1,8 @@
-/* network.h - env.h over sockets: the parts of client/ put together.
+/* network.h - the real implementation of env.h, which combines the etcd and S3 clients in
+ * client/.
  *
- * Threading: the thread that made it, on its thread-default GMainContext.
+ * Threading: the thread that created the network makes all calls, and its thread-default
+ * GMainContext runs all callbacks.
  */
 #pragma once
 
@@ -14,19 +16,22 @@ typedef struct {
   Members *members;
   Calls calls;
   Watch watch;
-  Bucket *bucket; /* NULL: there is none */
+  Bucket *bucket; /* The client of the object store, or NULL if none is configured. */
 } Network;
 
-/* Reads certificates and secrets, and begins to connect. `config` is borrowed. */
+/* Reads the certificates and secrets, and starts connecting to etcd. `config` is borrowed.
+ * Returns NULL and sets `error` if the configuration is invalid. */
 Network *network_new(const QfsEngineConfig *config, GError **error);
-/* Ends the watch, and calls the `done` of all that is under way. */
+/* Ends the watch, and aborts all in-flight requests by calling their `done` callbacks. */
 void network_abort(Network *network);
+/* Aborts all requests, closes the connections and frees the network. */
 void network_free(Network *network);
-/* Call it every ETCD_TICK_MS. */
+/* Runs the timers for probes, deadlines and retries. Call it every ETCD_TICK_MS milliseconds. */
 void network_tick(Network *network);
-/* Adds its part after etcd_host_status. It only reads. */
+/* Adds the state of the etcd members and the object store to `status`, without modifying the
+ * network. Call it after etcd_host_status. */
 void network_status(const Network *network, QfsEngineStatus *status);
 
-/* Runs one turn of the main loop, which takes a tick at most. FALSE, and no turn: `deadline_us`
- * (qfs_boottime_us) has passed. */
+/* Runs one iteration of the main loop, which blocks until the next tick at most. Returns FALSE
+ * without running the loop if `deadline_us` (in qfs_boottime_us time) has passed. */
 gboolean network_turn(gint64 deadline_us);

@@ -1,4 +1,5 @@
-/* open_store.c - see open_store.h. */
+/* open_store.c - checks the etcd cluster, the permissions and the bucket at mount time, and
+ * creates the store if needed. */
 #include "cluster/etcd/runtime/open_store.h"
 
 #define FORMAT_HEAD "quorumfs 1 "
@@ -12,12 +13,13 @@ typedef struct {
   Network *network;
   const char *prefix;
   gint64 patience_us;
-  gboolean is_new; /* there was no store */
-  /* the last reply */
+  gboolean is_new; /* No store existed under the prefix. */
+  /* The following fields describe the most recent reply. */
   gboolean has_reply;
   EtcdOutcome outcome;
   char *reason;
-  /* what the last transaction found; NULL: nothing */
+  /* The values of the "format" and "bucket" keys, and the first key under the prefix, as last
+   * read. Each is NULL if it does not exist. */
   char *format, *bucket_id, *first_key;
 } Opening;
 
@@ -25,7 +27,7 @@ gint64 etcd_open_patience_us(const QfsEngineConfig *config) {
   return (gint64)MAX(config->timeout_ms, PATIENCE_MS_MIN) * 1000;
 }
 
-/* ---- the members ---- */
+/* ---- Connecting to the etcd members ---- */
 
 static gboolean has_open_question(const Members *members) {
   for (guint i = 0; i < members->all->len; i++) {
@@ -37,7 +39,8 @@ static gboolean has_open_question(const Members *members) {
   return FALSE;
 }
 
-/* A member that is connected and has no leader may get one soon. */
+/* Returns TRUE if an etcd member may still become usable. This includes a connected member that
+ * has no leader, since an election may finish soon. */
 static gboolean has_hope(const Members *members) {
   for (guint i = 0; i < members->all->len; i++) {
     const Member *member = members->all->pdata[i];
@@ -52,7 +55,8 @@ static gboolean reach_cluster(Opening *opening, GError **error) {
   gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
   while (members_count(members, MEMBER_UP) == 0 && has_hope(members) && network_turn(deadline_us))
     continue;
-  /* The others get less time: one machine that is off must not hold every mount up. */
+  /* Wait only briefly for the remaining members, so that one machine that is down does not delay
+   * every mount. */
   deadline_us = MIN(deadline_us, qfs_boottime_us() + opening->patience_us / 5);
   while (has_open_question(members) && network_turn(deadline_us))
     continue;
@@ -64,7 +68,7 @@ static gboolean reach_cluster(Opening *opening, GError **error) {
   return TRUE;
 }
 
-/* ---- requests, one at a time ---- */
+/* ---- Blocking requests ---- */
 
 static void set_text(char **text, char *value) {
   g_free(*text);
@@ -107,7 +111,8 @@ static gboolean await_reply(Opening *opening) {
   return opening->outcome == ETCD_OK;
 }
 
-/* `txn` must be safe to repeat. */
+/* Runs a transaction and waits for its reply, retrying temporary failures until the time limit.
+ * `txn` must be safe to repeat. */
 static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
   const gint64 deadline_us = qfs_boottime_us() + opening->patience_us;
   do {
@@ -124,9 +129,10 @@ static gboolean run(Opening *opening, const EtcdTxn *txn, GError **error) {
   return FALSE;
 }
 
-/* ---- the store ---- */
+/* ---- Finding or creating the store ---- */
 
-/* etcd checks the rights for both branches, and this one never runs. */
+/* Checks write permission without writing. etcd checks the permissions for both branches of a
+ * transaction, and the branch with the delete never runs. */
 static gboolean check_right_to_write(Opening *opening, GError **error) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_delete(txn->otherwise, "unused", NULL);
@@ -167,7 +173,8 @@ static gboolean find_store(Opening *opening, const QfsEngineConfig *config, GErr
          REFUSE(error, "there is no store at the prefix %s of this etcd", opening->prefix);
 }
 
-/* Sets `key` if [first, end) is empty. Of several mounts one wins, and all read its value. */
+/* Sets `key` to `value` if the range [first, end) is empty, and then rereads the store's keys.
+ * If several mounts race, one wins and all read its value. */
 static gboolean claim(Opening *opening, const char *key, const char *value, const char *first,
                       const char *end, GError **error) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
@@ -187,7 +194,7 @@ static gboolean ensure_store(Opening *opening, GError **error) {
   return claim(opening, ETCD_FORMAT_KEY, format, "", "", error);
 }
 
-/* ---- the bucket ---- */
+/* ---- Checking the bucket ---- */
 
 static char *marker_name(const char *id) {
   return g_strconcat("marker-", id, NULL);
@@ -204,7 +211,8 @@ static gboolean await_bucket(Opening *opening, GError **error) {
   return REFUSE(error, "cannot use %s", opening->reason);
 }
 
-/* The marker comes first: a bucket that takes no objects must leave etcd unchanged. */
+/* Associates the configured bucket with the store. The marker object is written first, so that
+ * etcd stays unchanged if the bucket rejects writes. */
 static gboolean adopt_bucket(Opening *opening, GError **error) {
   Bucket *bucket = opening->network->bucket;
   g_autofree char *id = g_uuid_string_random();

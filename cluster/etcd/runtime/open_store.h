@@ -1,18 +1,26 @@
-/* open_store.h - finds the store below the prefix, or creates it.
+/* open_store.h - finds or creates the store under the configured etcd prefix.
  *
- * Owns two keys, and one object in the bucket:
- *   format            "quorumfs 1 UUID": the version of the format, and the store's identity
- *   bucket            an ID, from the first mount with chunks= on
- *   FOLDER/marker-ID  shows that a bucket is the store's, under whatever URL.
- * The pieces are below FOLDER/UUID/.
+ * This module manages two etcd keys and one object in the bucket:
+ * - The key "format" holds "quorumfs 1 UUID", which gives the format version and the store's
+ *   identity.
+ * - The key "bucket" holds an ID. The first mount with the chunks= option creates it.
+ * - The object FOLDER/marker-ID identifies the store's bucket, whichever URL is used to reach
+ *   it.
+ *
+ * The store's blobs are under FOLDER/UUID/ in the bucket.
+ *
+ * Threading: etcd_open_store blocks, and must run on the thread that created the network.
  */
 #pragma once
 
 #include "cluster/etcd/runtime/network.h"
 
-/* How long one step of opening may take. It allows for an election in etcd. */
+/* Returns the time limit for one step of opening a store. The limit is long enough for a leader
+ * election in etcd. */
 gint64 etcd_open_patience_us(const QfsEngineConfig *config);
 
-/* Returns the store's UUID. Checks endpoints, login, rights and bucket before it writes to etcd.
- * Runs the main loop, which must tick the network. Errors are one line. */
+/* Opens or creates the store, and returns its newly allocated UUID, or NULL with a one-line
+ * error. The endpoints, login, permissions and bucket are checked before anything is written to
+ * etcd. While it waits, this function runs the main loop, which must call network_tick
+ * periodically. */
 char *etcd_open_store(Network *network, gboolean *out_is_new, GError **error);

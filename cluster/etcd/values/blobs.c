@@ -1,11 +1,12 @@
-/* blobs.c - see blobs.h. */
+/* blobs.c - routes each request for a blob to etcd or to the object store. */
 #include "cluster/etcd/values/blobs.h"
 
 #include <string.h>
 
 #define LIST_LIMIT 1000
 
-/* FALSE: there is no bucket, and *out has failed. */
+/* Creates the future for a request to the object store in *out. If this host has no object
+ * store, fails that future and returns FALSE. */
 static gboolean for_bucket(EtcdIo *io, EtcdFuture **out) {
   EtcdFuture *future = *out = etcd_future_new(io);
   if (etcd_has_bucket(io))

@@ -1,7 +1,15 @@
-/* blobs.h - pieces by name, in the bucket or, in a store without one, in etcd.
+/* blobs.h - stores, reads, lists and deletes the immutable blobs that hold the data of large
+ * values.
  *
- * Every request may be repeated. A host without a bucket gets ETCD_REFUSED for a piece in one.
- * Threading: the thread of the environment.
+ * A blob is stored in the object store or, if the store has none, in etcd. Its name encodes the
+ * location. Every request is safe to retry, and returns a future that the caller releases with
+ * etcd_drop.
+ *
+ * Errors: on a host without an object store, a request for a blob in one fails with
+ * ETCD_REFUSED.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -10,20 +18,28 @@
 
 G_BEGIN_DECLS
 
+/* Returns TRUE if this host was mounted with an object store. */
 static inline gboolean etcd_has_bucket(const EtcdIo *io) {
   return io->env->piece_put != NULL;
 }
 
+/* Starts storing a blob. The caller keeps its reference to `data`. */
 EtcdFuture *etcd_piece_put(EtcdIo *io, const char *name, GBytes *data);
+/* Starts deleting a blob. It is not an error if the blob does not exist. */
 EtcdFuture *etcd_piece_delete(EtcdIo *io, const char *name);
 
+/* Starts reading `length` bytes at `offset` of a blob. Extract them from the reply with
+ * etcd_piece_bytes. */
 EtcdFuture *etcd_piece_get(EtcdIo *io, const char *name, gsize offset, gsize length);
-/* The bytes of its reply, borrowed; NULL: the piece is absent, or too short. */
+/* Returns the requested bytes from the reply to etcd_piece_get (borrowed), or NULL if the blob
+ * is missing or too short. */
 const guint8 *etcd_piece_bytes(const EtcdReply *reply, gsize offset, gsize length);
 
-/* Some pieces of a session, from the first after `after` (NULL: from the first of all). */
+/* Starts listing one page of the blobs that a session wrote, beginning after the name `after`,
+ * or at the first blob if `after` is NULL. */
 EtcdFuture *etcd_pieces_list(EtcdIo *io, guint64 session, gboolean in_bucket, const char *after);
-/* Name `i` of its reply, borrowed; NULL: there are fewer. */
+/* Returns name number `i` from the reply to etcd_pieces_list (borrowed), or NULL if the reply
+ * has fewer names. */
 const char *etcd_listed_piece(const EtcdReply *reply, guint i);
 
 G_END_DECLS

@@ -1,7 +1,7 @@
-/* chunk_map.c - see chunk_map.h.
+/* chunk_map.c - encodes the regions of the chunk map, and builds and parses blob names.
  *
- * A region is stored as runs of chunks of one length that follow each other in one piece: first
- * chunk, count, piece, offset, length.
+ * A region is stored as runs of equally long chunks that are adjacent in one blob. Each run
+ * consists of the first chunk, the chunk count, the blob ID, the offset and the chunk length.
  */
 #include "cluster/etcd/values/chunk_map.h"
 #include "cluster/etcd/protocol/codec.h"
@@ -53,7 +53,7 @@ EtcdRegion *etcd_region_decode(guint64 number, GBytes *value) {
   return in.is_damaged ? NULL : g_steal_pointer(&region);
 }
 
-/* Is one of its first `n` chunks in `piece`? */
+/* Returns TRUE if any of the first `n` chunks of the region is stored in the blob `piece`. */
 static gboolean uses(const EtcdRegion *region, guint n, QfsObjectId piece) {
   while (n-- > 0)
     if (region->place[n].length > 0 && qfs_object_equal(region->place[n].piece, piece))

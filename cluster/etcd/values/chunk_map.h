@@ -1,10 +1,11 @@
-/* chunk_map.h - where the chunks of a long value are.
+/* chunk_map.h - maps the chunks of a large value to their locations in blobs.
  *
- * A piece is an immutable blob with the chunks that one write brought, each behind its checksum. A
- * region is one key of etcd that maps 256 chunks (16 MiB) of an object to their places in pieces. A
- * piece belongs to one region, and its name tells which. So one read shows whether it is garbage.
+ * A blob is an immutable sequence of chunks from one write, each preceded by its checksum. A
+ * region is one etcd key that maps 256 chunks (16 MiB) of an object to their locations in blobs.
+ * Each blob belongs to one region, which is encoded in its name, so a single read shows whether
+ * the blob is garbage.
  *
- * Pure functions.
+ * Threading: the functions have no shared state and do no I/O.
  */
 #pragma once
 
@@ -16,10 +17,11 @@ G_BEGIN_DECLS
 #define ETCD_CHECKSUM_BYTES 8
 
 typedef struct {
-  /* the session that wrote it; twice a serial number, plus 1 if it is in the bucket */
+  /* ID of the blob that contains the chunk. The first half is the session that wrote it. The
+   * second half is twice a serial number, plus 1 if the blob is in the object store. */
   QfsObjectId piece;
-  guint32 offset; /* of the checksum */
-  guint32 length; /* of the chunk; 0: a hole */
+  guint32 offset; /* Offset in the blob of the checksum that precedes the chunk. */
+  guint32 length; /* Length of the chunk in bytes, or 0 for a hole. */
 } EtcdPlace;
 
 typedef struct {
@@ -27,29 +29,36 @@ typedef struct {
   EtcdPlace place[ETCD_REGION_CHUNKS];
 } EtcdRegion;
 
+/* Returns TRUE if the blob with this ID is in the object store, and FALSE if it is in etcd. */
 static inline gboolean etcd_is_in_bucket(QfsObjectId piece) {
   return piece.unique % 2 == 1;
 }
-/* Does `b` begin where `a` ends? */
+/* Returns TRUE if chunk `b` directly follows chunk `a` in the same blob. */
 gboolean etcd_place_is_next(const EtcdPlace *a, const EtcdPlace *b);
 
+/* Returns the etcd key of the region with the given number in an object. */
 EtcdKey etcd_region_key(QfsObjectId object, guint64 number);
-GBytes *etcd_region_encode(const EtcdRegion *region); /* NULL: it has only holes */
-/* `value` may be NULL. Newly allocated; NULL: damaged. */
+/* Encodes a region for etcd. Returns NULL if the region contains only holes. */
+GBytes *etcd_region_encode(const EtcdRegion *region);
+/* Decodes a region into a newly allocated structure, or returns NULL if it is corrupt. A NULL
+ * `value` yields a region that contains only holes. */
 EtcdRegion *etcd_region_decode(guint64 number, GBytes *value);
+/* Returns TRUE if any chunk of the region is stored in the blob with the given name. */
 gboolean etcd_region_has_piece(const EtcdRegion *region, const char *name);
 
-/* A list of pieces of one object (codec.h). This adds those of `region` that `kept` (may be NULL)
- * does not use. */
+/* Appends the blobs that `region` uses and `kept` (may be NULL) does not use to `list`. The list
+ * is encoded as in codec.h, and covers one object. */
 void etcd_piece_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept);
-/* Adds their names to `names`, newly allocated. */
+/* Decodes a list of blobs of `object`, and appends their newly allocated names to `names`. */
 void etcd_piece_list_read(GBytes *list, QfsObjectId object, GPtrArray *names);
 
-/* "SESSION/SERIAL-OBJECT-REGION". */
+/* Returns the name of a blob, which has the form "SESSION/SERIAL-OBJECT-REGION". */
 EtcdKey etcd_piece_name(QfsObjectId piece, QfsObjectId object, guint64 region);
+/* Returns the etcd key of the region to which the named blob belongs. */
 EtcdKey etcd_piece_region_key(const char *name);
+/* Returns TRUE if the named blob is in the object store, and FALSE if it is in etcd. */
 gboolean etcd_piece_is_in_bucket(const char *name);
-/* What stands before a chunk in its piece. */
+/* Returns the big-endian checksum that precedes a chunk in its blob. */
 guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId piece, GBytes *data);
 
 G_END_DECLS

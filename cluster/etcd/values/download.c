@@ -1,10 +1,10 @@
-/* download.c - see download.h. */
+/* download.c - loads the chunk map of a large value, and reads, verifies and caches its chunks. */
 #include "cluster/etcd/values/download.h"
 #include "storage/broken.h"
 
 #include <string.h>
 
-/* Chunks that follow each other in one piece. */
+/* One read of consecutive chunks that are adjacent in the same blob. */
 typedef struct {
   guint64 first, last;
   EtcdFuture *future;
@@ -42,7 +42,7 @@ static void fail(EtcdDownload *download, const char *what, const char *name, con
   download->status = QFS_IO;
 }
 
-/* ---- the cache ---- */
+/* ---- Caching regions and chunks ---- */
 
 static EtcdKey cached_region(const QfsRecord *record, guint64 number) {
   const QfsSpan write = qfs_spans_get(record->spans, 0);
@@ -59,12 +59,12 @@ void etcd_remember_region(EtcdCache *cache, const QfsRecord *record, guint64 num
 }
 
 void etcd_remember_chunk(EtcdCache *cache, const EtcdPlace *place, GBytes *data) {
-  /* A copy: `data` may be a small part of a large buffer. */
+  /* Cache a copy, because `data` may be a small slice of a large buffer. */
   g_autoptr(GBytes) copy = g_bytes_new(g_bytes_get_data(data, NULL), g_bytes_get_size(data));
   etcd_cache_put(cache, cached_chunk(place).text, copy, 0);
 }
 
-/* ---- regions ---- */
+/* ---- Loading the chunk map ---- */
 
 static EtcdOp *get_object(const EtcdDownload *download, EtcdTxn *txn) {
   return etcd_get(txn->then, etcd_object_key(ETCD_OBJECTS, download->record->object).text, NULL);
@@ -125,7 +125,8 @@ static void load_replied(EtcdDownload *download, const EtcdReply *reply, guint64
                          guint limit) {
   const EtcdRow *row;
   download->end = end;
-  etcd_remember_region(download->cache, download->record, first, NULL); /* unless it has a row */
+  /* Cache the first region as empty. The loop overwrites this entry if the region exists. */
+  etcd_remember_region(download->cache, download->record, first, NULL);
   for (guint i = 0; (row = etcd_row(reply, 1, i)) != NULL; i++) {
     const guint64 number = etcd_key_number(ETCD_REGIONS, row->key, 2);
     etcd_remember_region(download->cache, download->record, number, row->value);
@@ -190,7 +191,7 @@ guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean
   return index;
 }
 
-/* ---- chunks ---- */
+/* ---- Reading chunks ---- */
 
 static void add_chunk(EtcdDownload *download, guint64 index, GBytes *data) {
   g_hash_table_insert(download->chunks, g_memdup2(&index, sizeof index), g_bytes_ref(data));
@@ -216,7 +217,8 @@ void etcd_download_want(EtcdDownload *download, guint64 index) {
     g_array_append_vals(reads, &(Read){index, index, NULL}, 1);
 }
 
-/* FALSE: a checksum is wrong. */
+/* Verifies and caches the chunks in the bytes read from a blob. Returns FALSE if a checksum is
+ * wrong. */
 static gboolean take_chunks(EtcdDownload *download, const Read *read, const guint8 *bytes) {
   for (guint64 index = read->first; index <= read->last; index++) {
     const EtcdPlace *place = etcd_download_place(download, index);
@@ -258,7 +260,9 @@ gboolean etcd_download_chunks(EtcdDownload *download) {
       g_array_remove_index(download->reads, i);
   if (download->status != QFS_OK || download->missing == NULL)
     return download->status != QFS_OK || download->reads->len == 0;
-  if (!etcd_download_verify(download)) /* the pieces of a replaced version may be collected */
+  /* A missing blob indicates corruption only if the version is still current. The blobs of a
+   * replaced version may have been garbage collected. */
+  if (!etcd_download_verify(download))
     return FALSE;
   if (download->status == QFS_OK)
     fail(download, "piece", download->missing, "missing");

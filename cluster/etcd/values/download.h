@@ -1,13 +1,16 @@
-/* download.h - reads regions and chunks of one version of a long value.
+/* download.h - reads the chunk map and the chunks of one version of a large value.
  *
- * The `spans` of a record are the name of the last write to its object. Regions change in place;
- * those of an older version are read from etcd's history, at the record's `seq`. Pieces never
- * change. So what is cached here never gets outdated.
+ * In this engine, the `spans` of a record hold the ID of the last write to its object. The
+ * regions of the chunk map (chunk_map.h) are updated in place, so those of an older version are
+ * read from etcd's history, at the revision in the record's `seq`. Blobs never change. Regions
+ * are cached by write ID and chunks by blob, so cache entries never become outdated.
  *
- * Each step is called again, with the same arguments, until it returns TRUE. Then `status` is
- * QFS_OK; QFS_STALE: the version was replaced, and is gone; or QFS_IO: it is damaged.
+ * Errors: the caller repeats each step function with the same arguments until it returns TRUE.
+ * `status` is then QFS_OK, QFS_STALE if the version was replaced and its data is gone, or QFS_IO
+ * if the data is corrupt or missing.
  *
- * Threading: the thread of the environment.
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -19,42 +22,54 @@ G_BEGIN_DECLS
 
 typedef struct {
   QfsStatus status;
-  guint64 end; /* the number of the first region behind those that were loaded; 0: none were */
+  guint64 end; /* Number of the first region after the loaded ones, or 0 if none were loaded. */
 
-  /* private */
+  /* The remaining fields are private to download.c. */
   EtcdIo *io;
   EtcdCache *cache;
   QfsRecord *record;
-  GHashTable *regions; /* number -> EtcdRegion */
-  GHashTable *chunks;  /* index -> GBytes */
+  GHashTable *regions; /* Maps a region number to the loaded EtcdRegion. */
+  GHashTable *chunks;  /* Maps a chunk index to the chunk's data (GBytes). */
   GArray *reads;
   EtcdFuture *of_regions, *of_object;
   gboolean is_past;
-  char *missing; /* a piece */
+  char *missing; /* Name of a blob that was not found, or NULL. */
 } EtcdDownload;
 
+/* Creates a download of the version `record`, and takes a reference to the record. `io` and
+ * `cache` are borrowed. Free the result with etcd_download_free. */
 EtcdDownload *etcd_download_new(EtcdIo *io, EtcdCache *cache, const QfsRecord *record);
 void etcd_download_free(EtcdDownload *download);
 
-/* Step: loads the regions of the chunks `first` to `last`. With a `limit` it stops after so many
- * that are not all holes. */
+/* Loads the regions of the chunk map that cover the chunks `first` to `last`, and returns TRUE
+ * when finished. If `limit` is not 0, it loads at most that many regions that contain data. */
 gboolean etcd_download_regions(EtcdDownload *download, guint64 first, guint64 last, guint limit);
-const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 number); /* or NULL */
+/* Returns a loaded region, or NULL if it was not loaded or is not stored. */
+const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 number);
+/* Returns the location of chunk `index`. A chunk outside the loaded regions is reported as a
+ * hole. */
 const EtcdPlace *etcd_download_place(const EtcdDownload *download, guint64 index);
-/* The first chunk from `index` on that is a hole, or that is none; else the first behind `end`. */
+/* Returns the first chunk at or after `index` that is a hole (if `to_hole` is set) or that
+ * contains data (otherwise). If the loaded regions have no such chunk, returns the first index
+ * after them. */
 guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean to_hole);
 
-/* Names a chunk of the loaded regions that is to be read; in ascending order, each once. */
+/* Schedules a chunk of the loaded regions for reading. Chunks must be scheduled in ascending
+ * order, and each only once. */
 void etcd_download_want(EtcdDownload *download, guint64 index);
-/* Step: reads them. */
+/* Reads the chunks scheduled with etcd_download_want, and returns TRUE when finished. */
 gboolean etcd_download_chunks(EtcdDownload *download);
+/* Returns TRUE if the download is waiting for the object store. */
 gboolean etcd_download_awaits_bucket(const EtcdDownload *download);
-GBytes *etcd_download_chunk(const EtcdDownload *download, guint64 index); /* NULL: a hole */
+/* Returns the data of a downloaded chunk (borrowed), or NULL for a hole. */
+GBytes *etcd_download_chunk(const EtcdDownload *download, guint64 index);
 
-/* Step: QFS_STALE unless the version is the newest one of an object that still exists. */
+/* Checks that the object still exists and that this version is its newest one, and sets `status`
+ * to QFS_STALE otherwise. Returns TRUE when the check is finished. */
 gboolean etcd_download_verify(EtcdDownload *download);
 
-/* A writer tells what the next one is likely to need. */
+/* These functions add a region or a chunk to the cache. A writer uses them for data that the
+ * next write is likely to need. */
 void etcd_remember_region(EtcdCache *cache, const QfsRecord *record, guint64 number, GBytes *value);
 void etcd_remember_chunk(EtcdCache *cache, const EtcdPlace *place, GBytes *data);
 

@@ -1,4 +1,4 @@
-/* pins.c - see pins.h. */
+/* pins.c - counts this host's pins in memory, and publishes the long-lived ones in etcd. */
 #include "cluster/etcd/values/pins.h"
 #include "storage/broken.h"
 
@@ -6,7 +6,8 @@
 
 typedef struct {
   int count;
-  gboolean lasts; /* a sweep has seen it before */
+  /* The pin already existed at the previous periodic sweep, so it should be published. */
+  gboolean lasts;
 } Pin;
 
 void etcd_pins_init(EtcdPins *pins, EtcdSession *session) {
@@ -43,7 +44,9 @@ void etcd_pins_set(EtcdPins *pins, QfsObjectId id, gboolean is_pinned) {
   change(pins, id, is_pinned ? 1 : -1, 1);
 }
 
-/* Only the last request of a sweep is waited for; the next sweep repeats what failed. */
+/* Sends *txn and starts a new transaction if it has at least `at_least` operations. Only the
+ * last request of a sweep over the pins is awaited, because the next sweep repeats anything that
+ * failed. */
 static void flush(EtcdPins *pins, EtcdTxn **txn, guint at_least) {
   if ((*txn)->then->len < at_least)
     return;

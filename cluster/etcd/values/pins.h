@@ -1,9 +1,12 @@
-/* pins.h - garbage that this host still uses: objects, and files without a name.
+/* pins.h - protects objects and unlinked files that this host still uses from garbage
+ * collection.
  *
- * Garbage stays for `garbage_delay_s` anyway. So a pin costs a request only if it lasts: within a
- * second it becomes a key under the session, which the collector respects.
+ * Garbage is kept for `garbage_delay_s` in any case, so a short-lived pin needs no request to
+ * etcd. A pin that lasts is published within a second as a key attached to the session, and the
+ * collector on any host respects that key.
  *
- * Threading: the thread of the environment; any thread may pin and unpin.
+ * Threading: any thread may pin and unpin. Only the environment's thread (env.h) may call the
+ * other functions.
  */
 #pragma once
 
@@ -16,20 +19,24 @@ typedef struct {
   gint64 sweep_us;
   EtcdFuture *future;
   GMutex lock;
-  GHashTable *pins; /* lock: by their tables in ETCD_PINS */
+  /* The current pins, indexed by their key prefix under ETCD_PINS. Protected by `lock`. */
+  GHashTable *pins;
 } EtcdPins;
 
-/* What stands for the file "/orphan/NUMBER". No object has the session 0. */
+/* Returns the ID under which the unlinked file "/orphan/NUMBER" is pinned. It cannot collide
+ * with an object ID, because no session has the ID 0. */
 static inline QfsObjectId etcd_orphan_id(guint64 number) {
   return (QfsObjectId){0, number};
 }
 
+/* These functions initialize an empty set of pins, which borrows `session`, and free its memory. */
 void etcd_pins_init(EtcdPins *pins, EtcdSession *session);
 void etcd_pins_clear(EtcdPins *pins);
+/* Periodically publishes long-lived pins in etcd, and deletes the keys of released pins. */
 void etcd_pins_step(EtcdPins *pins);
-/* `delta` is 1 or -1. A zero `id` is ignored. */
+/* Adds `delta` (1 or -1) to the pin count of `id`. A zero `id` is ignored. */
 void etcd_pins_count(EtcdPins *pins, QfsObjectId id, int delta);
-/* For what is not counted. */
+/* Pins or unpins `id` without counting, so that one unpin undoes any number of pins. */
 void etcd_pins_set(EtcdPins *pins, QfsObjectId id, gboolean is_pinned);
 
 G_END_DECLS

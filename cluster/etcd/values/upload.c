@@ -1,15 +1,18 @@
-/* upload.c - see upload.h. */
+/* upload.c - merges a write with the existing chunks, packs the result into blobs, and stores
+ * them. */
 #include "cluster/etcd/values/upload.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
 
-/* One write(2) of 1 MiB with what it touches, and less than etcd's limit for a request. */
+/* Maximum size of a blob. It holds all chunks that a 1 MiB write(2) touches, and stays below
+ * etcd's request size limit. */
 #define PIECE_BYTES_MAX (20 * QFS_CHUNK_SIZE)
 
 typedef struct {
   QfsObjectId id;
   guint64 region;
-  GByteArray *filling; /* until it is sent */
+  /* The content of the blob while it is being built, and NULL once it was sent. */
+  GByteArray *filling;
   GBytes *data;
   EtcdFuture *future;
 } Piece;
@@ -21,9 +24,9 @@ struct EtcdUpload {
   const QfsRecord *record;
   QfsPlan *plan;
   EtcdDownload *base;
-  guint64 base_chunks; /* how many the object had */
+  guint64 base_chunks; /* Number of chunks in the previous version of the object. */
   enum { LOADING, READING, STORING } phase;
-  GPtrArray *regions; /* EtcdRegion: the changed ones, in ascending order */
+  GPtrArray *regions; /* The changed regions of the chunk map (EtcdRegion), in ascending order. */
   GArray *pieces;
 };
 
@@ -54,7 +57,8 @@ void etcd_upload_free(EtcdUpload *upload, gboolean is_unused) {
   for (guint i = 0; i < upload->pieces->len; i++) {
     Piece *piece = &g_array_index(upload->pieces, Piece, i);
     etcd_drop(&piece->future);
-    if (is_unused && piece->data != NULL) /* if that fails, it goes after the session (U2) */
+    /* If the deletion fails, the blob is garbage collected after the session ends. */
+    if (is_unused && piece->data != NULL)
       piece->future = etcd_piece_delete(upload->io, name_of(upload, piece).text);
     etcd_drop(&piece->future);
     g_clear_pointer(&piece->filling, g_byte_array_unref);
@@ -70,7 +74,7 @@ static const QfsPlanChunk *planned(const EtcdUpload *upload, guint i) {
   return &g_array_index(upload->plan->chunks, QfsPlanChunk, i);
 }
 
-/* ---- what the base has ---- */
+/* ---- Reading the previous version ---- */
 
 static gboolean load_regions(EtcdUpload *upload) {
   const guint n = upload->plan->chunks->len;
@@ -92,7 +96,8 @@ static gboolean read_base(EtcdUpload *upload) {
   return etcd_download_chunks(upload->base);
 }
 
-/* The bytes of a chunk of the base, or as many zeros where only their number matters. */
+/* Returns a chunk of the previous version. If the chunk was not downloaded because only its
+ * length matters, returns zeros of that length. */
 static GBytes *base_of(const EtcdUpload *upload, guint64 index) {
   static const guint8 zeros[QFS_CHUNK_SIZE];
   GBytes *data = etcd_download_chunk(upload->base, index);
@@ -100,7 +105,7 @@ static GBytes *base_of(const EtcdUpload *upload, guint64 index) {
                       : g_bytes_new_static(zeros, etcd_download_place(upload->base, index)->length);
 }
 
-/* ---- the new pieces ---- */
+/* ---- Building and storing the new blobs ---- */
 
 static EtcdRegion *changed_region(EtcdUpload *upload, guint64 number) {
   GPtrArray *regions = upload->regions;
@@ -147,7 +152,8 @@ static QfsStatus make_pieces(EtcdUpload *upload) {
     EtcdRegion *region = changed_region(upload, chunk->index / ETCD_REGION_CHUNKS);
     region->place[chunk->index % ETCD_REGION_CHUNKS] = place;
     qfs_plan_count(plan, chunk, base, data);
-    if (i + 1 == plan->chunks->len && place.length > 0) /* the next write mostly goes on there */
+    /* Cache the last chunk, because the next write usually continues in it. */
+    if (i + 1 == plan->chunks->len && place.length > 0)
       etcd_remember_chunk(upload->cache, &place, data);
   }
   upload->phase = STORING;
@@ -155,7 +161,8 @@ static QfsStatus make_pieces(EtcdUpload *upload) {
   return is_too_big && !etcd_has_bucket(upload->io) ? QFS_TOO_BIG : QFS_OK;
 }
 
-/* U4. */
+/* Returns TRUE while the session's lease is certainly valid. A blob that is stored after the
+ * session was cleaned up would never be garbage collected. */
 static gboolean may_store(const EtcdUpload *upload) {
   return etcd_now_us(upload->io) < upload->session->valid_until_us ||
          BROKEN(etcd_piece_after_lease);
@@ -196,9 +203,10 @@ gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload) {
                                   : etcd_download_awaits_bucket(upload->base);
 }
 
-/* ---- the commit ---- */
+/* ---- Updating the chunk map in the commit ---- */
 
-/* Neighbours are one operation: a truncation may empty more regions than etcd allows operations. */
+/* Adds the deletion of a region to `ops`. Adjacent deletions are merged into one range, because
+ * a truncation may empty more regions than etcd allows operations in a transaction. */
 static void delete_region(GArray *ops, QfsObjectId object, guint64 number) {
   const EtcdKey key = etcd_region_key(object, number), end = etcd_region_key(object, number + 1);
   EtcdOp *last = &g_array_index(ops, EtcdOp, ops->len - 1);

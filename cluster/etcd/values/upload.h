@@ -1,14 +1,17 @@
-/* upload.h - stores the chunks of one write as pieces, and tells its commit what to put.
+/* upload.h - stores the chunks of one write as blobs, and adds the new chunk map to the write's
+ * commit.
  *
- * Invariants
- *  U1. All pieces are stored before the commit is sent.
- *  U2. A piece has the session in its name, and only a commit of that session names it. So after
- *      the end of a session its other pieces are garbage.
- *  U3. The commit lists the pieces that it replaces as garbage.
- *  U4. A piece is sent only while the lease certainly lasts. A host that wakes after its session
- *      was swept would leave pieces that nobody looks for.
+ * Invariants:
+ * - U1. All blobs are stored before the commit is sent.
+ * - U2. The name of a blob contains the session that wrote it, and only a commit of that session
+ *   can first refer to it. After a session has ended, its unreferenced blobs are therefore
+ *   garbage.
+ * - U3. The commit lists the blobs that it replaces as garbage.
+ * - U4. A blob is sent only while the session's lease is certainly valid. Otherwise a host that
+ *   resumes after its session was cleaned up would leave blobs that are never collected.
  *
- * Threading: the thread of the environment.
+ * Threading: only the environment's thread (env.h) may call these functions. None of them
+ * blocks.
  */
 #pragma once
 
@@ -20,20 +23,26 @@ G_BEGIN_DECLS
 
 typedef struct EtcdUpload EtcdUpload;
 
-/* Gives `record` the name of a new write, and an object if it has none. */
+/* Stores a new unique write ID in the `spans` of `record`, and gives the record an object if it
+ * has none. */
 void etcd_name_write(EtcdSession *session, QfsRecord *record);
 
-/* `record` has got that name, and is to have the chunks of `plan` over those of `base` (may be
- * NULL). `record` and `plan` are borrowed; the upload counts the plan's stored bytes. */
+/* Creates an upload that applies the chunks of `plan` on top of those of `base` (may be NULL).
+ * `record` is the new version, which etcd_name_write must have prepared. `record` and `plan` are
+ * borrowed, and the upload updates plan->stored. */
 EtcdUpload *etcd_upload_new(EtcdSession *session, EtcdCache *cache, const QfsRecord *base,
                             const QfsRecord *record, QfsPlan *plan);
-/* FALSE: call it again. *out: QFS_OK, QFS_TOO_BIG, QFS_NO_SPACE, or as download.h says of `base`.
- * The session has to be that of etcd_name_write. */
+/* Advances the upload, and returns FALSE until it is finished. *out is then QFS_OK, QFS_TOO_BIG,
+ * QFS_NO_SPACE, QFS_IO, or QFS_STALE if the data of the previous version is gone. The session
+ * must not have changed since etcd_name_write. */
 gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out);
-/* Was it for the object store that the last step returned FALSE? */
+/* Returns TRUE if the upload is waiting for the object store. */
 gboolean etcd_upload_awaits_bucket(const EtcdUpload *upload);
+/* Adds the changed regions of the chunk map, and the list of replaced blobs, to the commit
+ * `txn`. The upload must have finished successfully. */
 void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn);
-/* `is_unused`: it is certain that no commit names the pieces, and they are deleted. */
+/* Frees an upload. If `is_unused` is set, the caller is certain that no commit refers to the
+ * uploaded blobs, and they are deleted. */
 void etcd_upload_free(EtcdUpload *upload, gboolean is_unused);
 
 G_END_DECLS

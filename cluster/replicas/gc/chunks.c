@@ -1,27 +1,33 @@
-/* chunks.c - chunk rows that no record has: left by writes that were not finished, by values that
- * were replaced just before the end of a life or while a node was away, by nodes that stood in.
+/* chunks.c - collects orphaned chunk rows, which belong to no record.
  *
- * They harm nobody (storage/record/spans.h), but take space. A run marks and sweeps, under the
- * conditions under which tombstones are collected (tombstones.c): every node is in sync (or
- * evicted: it is wiped before it returns), nothing moves. Node by node it takes pages of the rows'
- * names in the order of objects, asks all nodes for the records that name these objects, and
- * discards the rows that none of them needs: rows of other writes, rows that a newer one of the
- * same write or a later one replaces. (Rows at nodes that do not own them are removed before:
- * remove_strays.c.)
+ * Orphans are left by unfinished writes, by values that were replaced just before the daemon
+ * stopped or while a node was unavailable, and by stand-ins. They are harmless
+ * (storage/record/spans.h) but use disk space.
  *
- * What protects a row: a write that names its object, under way or begun since the nodes were asked
- * (a rename is nowhere for a moment); an object that is being staged; a pin, for rows that some
- * record of the object had. So a row whose record is not there yet stays: from its chunks to that
- * record some write of its object is always under way, but for while a view is; then the run ends,
- * and what it sent before is refused for its epoch. And nothing goes before a round of settling has
- * made durable what the nodes answered: a power failure must not bring an older record back without
- * its chunks.
+ * The collector uses mark and sweep under the same conditions as the tombstone collector
+ * (tombstones.c): no data is being moved, and every node is in sync or evicted. (An evicted node
+ * is wiped before it returns.) For each node, the collector reads pages of row names in object
+ * order, asks all nodes for the records that refer to those objects, and discards the rows that
+ * none of the records needs. These are rows of other writes, and rows replaced by a newer row of
+ * the same or a later write. Strays are removed beforehand by remove_strays.c.
  *
- * A run that met nothing it had to pass over proves that all rows of writes of earlier epochs are
- * some record's: nodes refuse what was sent in those. Then gaps between spans are closed
- * (qfs_spans_merge), once a round of settling has made the discards durable, and a copy of a file
- * from before it is known as one. So a record has few spans but for those of this epoch, unless no
- * life of the store lasts as long as a run.
+ * A row is protected by:
+ * - a write that refers to its object and is in flight or began after the nodes were asked,
+ *   since a renamed record may briefly be found under neither key;
+ * - the staging of its object;
+ * - a pin on its object, if some record of the object has owned the row.
+ *
+ * A row whose record has not arrived yet is therefore safe, because some write of its object is
+ * in flight from the chunks until the record. The exception is a view change, which ends the
+ * collection and makes nodes refuse its earlier requests. Nothing is discarded until a sync
+ * round has made the nodes' replies durable, because a power failure must not restore an older
+ * record without its chunks.
+ *
+ * A collection that skipped nothing proves that all rows written in earlier epochs belong to
+ * some record, since nodes refuse messages from those epochs. The gaps between spans can then be
+ * closed (qfs_spans_merge), once a sync round has made the discards durable and an older copy of
+ * a replica would be recognized as outdated. A record therefore has few spans apart from those
+ * of the current epoch, unless the daemon never runs long enough to finish a collection.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/protocol/range_digest.h"

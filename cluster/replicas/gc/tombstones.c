@@ -1,20 +1,27 @@
-/* tombstones.c - collecting tombstones: a deleted key is forgotten when nothing older of it can
- * be anywhere.
+/* tombstones.c - collects a tombstone when no older version of its key can exist anywhere.
  *
- * A run takes place only while every node is in sync and nothing moves (qfs_tombstone_gc_reason):
- * whoever is away may hold an older version, and would bring it back. Not so who was evicted: it is
- * wiped before it returns. It looks at tombstones that all holders have on stable storage and all
- * nodes know to be so (c->settle.told): a file that was copied before the delete then shows a
- * smaller mark and is rebuilt, never merged. Per batch, at every node: (1) what earlier operations
- * wrote of these keys goes, durably: leftovers of a time as stand-in; (2) the tombstones go. If (2)
- * does not reach every node nothing is lost: a tombstone that stayed gives way to whatever comes
- * later (node.c), and the next run finds it. Any change of the view ends the run; nodes refuse its
- * requests from then on (they are of an older epoch).
+ * The collector runs only while every node is in sync and no data is being moved
+ * (qfs_tombstone_gc_reason), because an unavailable node may have an older version and would
+ * restore it. Evicted nodes do not matter, since they are wiped before they return.
  *
- * A late copy of a request that wrote an older version would bring the key back, too. So only
- * tombstones are collected that were settled before the run's epoch was proposed: nobody had still
- * to answer what is older, so it was not repeated in this epoch, and nodes refuse what was sent
- * before it. A run that meets younger ones asks for a new epoch and begins again.
+ * The collector considers only tombstones that are durable, and that all nodes know to be
+ * durable (c->settle.told). A copy of a replica from before the deletion then has a lower mark,
+ * and is rebuilt instead of merged.
+ *
+ * Each batch is processed in two steps on every node:
+ * 1. Rows of these keys from earlier operations are removed durably. Such rows remain from times
+ *    when the node was a stand-in.
+ * 2. The tombstones are removed.
+ *
+ * It is harmless if step 2 does not reach every node: a leftover tombstone yields to any later
+ * write (node.c), and the next collection finds it. Any view change ends the collection, and
+ * nodes then refuse its requests because of their old epoch.
+ *
+ * A delayed copy of a request that wrote an older version could also restore the key. A
+ * tombstone is therefore collected only if it was durable before the current epoch was proposed.
+ * No older write was unanswered at that time, so none has been retransmitted in this epoch, and
+ * nodes refuse messages from earlier epochs. A collection that meets newer tombstones requests a
+ * new epoch and starts again.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -23,19 +30,20 @@
 
 struct QfsTombstoneGc {
   guint64 id;
-  guint64 epoch; /* of the view that it is for */
-  guint64 up_to; /* operations to look at */
+  guint64 epoch; /* Epoch of the view in which this collection runs. */
+  guint64 up_to; /* Only tombstones up to this sequence number are considered. */
   gint64 deleted_before_ns;
   gboolean forced;
-  gboolean met_younger; /* tombstones that wait for a new epoch */
-  QfsNodeSet sources;   /* still to be scanned */
-  guint source;         /* 0: the next one is to be taken */
+  /* Some tombstones were skipped because they can be collected only in a new epoch. */
+  gboolean met_younger;
+  QfsNodeSet sources; /* Nodes that still have to be scanned. */
+  guint source;       /* The node being scanned, or 0 if the next one must be chosen. */
   guint64 at_seq;
   char *at_key;
   gboolean more;
-  GPtrArray *batch; /* tombstones being removed */
-  guint64 last_seq; /* no later operation may have touched them */
-  guint waiting;    /* answers */
+  GPtrArray *batch; /* The tombstones that are being removed. */
+  guint64 last_seq; /* Rows of operations after this sequence number are not removed. */
+  guint waiting;    /* Number of replies still outstanding. */
 };
 
 static void tombstone_gc_step(QfsCoordinator *c);
@@ -50,7 +58,7 @@ void qfs_tombstone_gc_stop(QfsCoordinator *c) {
   g_free(p);
 }
 
-/* ---- when ---- */
+/* ---- Conditions for collecting tombstones ---- */
 
 static gboolean intents_are_left(const QfsCoordinator *c) {
   return c->intents_leaving > 0 || qfs_garbage_has_intent(c, QFS_ANY_INTENT);
@@ -81,8 +89,9 @@ static Wait waits_for(const QfsCoordinator *c) {
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
       qfs_strays_are_due(c) || c->view.former_nodes != 0 ||
       (c->n_peers > qfs_view_nodes(c) && !BROKEN(purge_before_leavers_went)))
-    return WAIT_MOVE; /* nodes above N have rows until they are removed */
-  /* A run meets the bad row, and ends; and while one is under way nothing is repaired. */
+    return WAIT_MOVE; /* Nodes numbered above N keep their rows until they are removed. */
+  /* Wait for pending repairs. A collection would abort at the corrupt row, and no repair runs
+   * during a collection. */
   if (qfs_repairs_records(c) && !BROKEN(purge_despite_bad_rows))
     return WAIT_REPAIRS;
   return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
@@ -120,14 +129,15 @@ static gboolean anything_to_do(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* ---- requests ---- */
+/* ---- Requests to the nodes ---- */
 
 static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
 }
 
-/* FALSE: the run has ended; a later one begins anew. */
+/* Returns TRUE if the reply is usable and the collection is still running. After a failure the
+ * collection is aborted, and the next one starts from the beginning. */
 static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->tombstone_gc.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
@@ -175,7 +185,8 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   p->more = reply->more && n > 0;
   for (guint i = 0; i < n; i++) {
     QfsRecord *tombstone = reply->records->pdata[i];
-    /* Later ones were made later, but for jumps of the clock: those wait with the others. */
+    /* Stop at the first tombstone that is too recent. The following ones were created later,
+     * unless the clock jumped, in which case they also wait for the next collection. */
     if (tombstone->seq > p->up_to ||
         (tombstone->attr.ctime_ns > p->deleted_before_ns && !BROKEN(purge_in_grace))) {
       p->more = FALSE;
@@ -190,8 +201,9 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
       p->met_younger = TRUE;
       continue;
     }
-    /* At a holder it is the key's newest version; elsewhere it may be a leftover. A key in use may
-     * be about to change. */
+    /* Collect a tombstone only if it was found on one of the key's replicas, where it is the
+     * newest version; on another node it may be a stray. Skip keys that are in use, because they
+     * may be about to change. */
     if (qfs_set_has(qfs_holders(c, qfs_key_hash(tombstone->key)), peer->index) &&
         qfs_key_find(c, tombstone->key) == NULL)
       g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
@@ -254,7 +266,7 @@ static void tombstone_gc_step(QfsCoordinator *c) {
 }
 
 static void tombstone_gc_start(QfsCoordinator *c) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   c->tombstone_gc.again = FALSE;
   QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
   p->id = ++ids;
@@ -275,17 +287,19 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
     qfs_tombstone_gc_stop(c);
   if (c->closing ||
       (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
-    c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE; /* later, by schedule */
+    /* Cancel the immediate retry; the next scheduled collection will do the work. */
+    c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE;
   if (c->tombstone_gc.run != NULL || c->closing)
     return;
   gboolean due = c->tombstone_gc.at_us != 0 && now_us >= c->tombstone_gc.at_us;
   if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
-    return; /* it is on its way */
+    return; /* The new epoch has been requested but has not begun yet. */
   if (due || c->tombstone_gc.at_us == 0) {
     c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
     qfs_wake_at(c, c->tombstone_gc.at_us);
   }
-  if (c->tombstone_gc.forced) /* what was deleted before the command has to be settled first */
+  /* A requested collection waits until all deletions before the request are known to be durable. */
+  if (c->tombstone_gc.forced)
     due = c->settle.told >= c->tombstone_gc.forced_seq;
   due = due || c->tombstone_gc.again;
   if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
@@ -298,7 +312,7 @@ void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
   qfs_chunk_gc_want(c);
   c->chunk_gc.at_us = 0;
   c->chunk_gc.forced = TRUE;
-  qfs_tombstone_gc_stop(c); /* a run by schedule leaves what is young */
+  qfs_tombstone_gc_stop(c); /* Abort a scheduled collection, which would skip recent tombstones. */
   qfs_settle_dirty(c);
   request->status = QFS_OK;
   c->env->complete(c->env, request);

@@ -1,12 +1,18 @@
-/* history.h - moments of the store: their life, reading them, and collecting what they need no more.
+/* history.h - creating, reading and deleting snapshots, and collecting the versions that they no
+ * longer need.
  *
- *   snapshots.c   takes, stores and ends moments; snapshots; giving way on a full disk
- *   snapshot_record.c a moment as a record
- *   read.c     GET and LIST at a moment
- *   sweep.c         deletes past versions that no moment needs, and counts the room of the others
- *   sweep_objects.c the same of their chunks
+ *   snapshots.c        creates and deletes snapshots, also to free space on a full disk
+ *   snapshot_record.c  converts between a snapshot and the record that stores it
+ *   read.c             serves GET and LIST from a snapshot
+ *   sweep.c            deletes unneeded historical versions and counts the size of the rest
+ *   sweep_objects.c    does the same for the chunks of those versions
  *
- * cluster/replicas/replication/history_state.h has the invariants, and what a write does for the past.
+ * cluster/replicas/replication/history_state.h states the invariants and describes how a write
+ * preserves history.
+ *
+ * All functions run inside a coordinator event and never block. Functions that serve a request
+ * take ownership of it and report errors in its status. Background work that fails is retried
+ * later.
  */
 #pragma once
 
@@ -18,51 +24,75 @@ G_BEGIN_DECLS
 
 void qfs_past_init(QfsCoordinator *c);
 void qfs_past_clear(QfsCoordinator *c);
-void qfs_past_consider(QfsCoordinator *c); /* does what is due */
+/* Performs the snapshot work that is due: loading, creating, deleting and sweeping. */
+void qfs_past_consider(QfsCoordinator *c);
+/* Returns TRUE if no snapshot or sweep work is pending, or if none can be done at present. */
 gboolean qfs_past_is_quiet(const QfsCoordinator *c);
+/* Fills in the history fields of `out`. */
 void qfs_past_status(const QfsCoordinator *c, QfsEngineStatus *out);
+/* Serves a request to list, create, delete, hold or release snapshots. */
 void qfs_op_moments(QfsCoordinator *c, QfsRequest *request);
-/* May the moment lack names in `dir`, because rows were lost? */
+/* Returns TRUE if the snapshot at `position` may be missing entries of `dir` because rows were
+ * lost. */
 gboolean qfs_past_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
-/* Can enough nodes be read and written to end or collect anything? */
+/* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
+ * sweep history. */
 gboolean qfs_past_may_work(const QfsCoordinator *c);
-/* A step towards free room was made: writes that wait for it go on waiting. */
+/* Notes progress in freeing the disk space of history, and extends the deadlines of the writes
+ * that wait for the space. */
 void qfs_past_note_progress(QfsCoordinator *c);
 
-/* Listeners. */
+/* Called before each change. Schedules the next automatic snapshot, and takes one at once before
+ * the first change of a mount. */
 void qfs_past_before_change(QfsCoordinator *c);
+/* Called when a write lacks disk space. Deletes all automatic snapshots that are not held. */
 void qfs_past_give_way(QfsCoordinator *c);
+/* Called when the record of `key` is lost. Notes that existing snapshots may be missing entries
+ * of the key's directory. */
 void qfs_past_record_lost(QfsCoordinator *c, const char *key);
+/* Called when data was lost with evicted nodes. Notes that existing snapshots may be missing
+ * entries of any directory. */
 void qfs_past_keys_lost(QfsCoordinator *c);
 
 /* ---- snapshot_record.c ---- */
 
-/* Its record, or its tombstone if it is ending. */
+/* Returns a new record that stores the snapshot, or a tombstone if the snapshot is being
+ * deleted. */
 QfsRecord *qfs_moment_record(const QfsKeptMoment *kept, gint64 now_ns);
-/* The reverse; a tombstone gives one that is ending. NULL: it is no record of a moment. */
+/* Parses a snapshot's record into a newly allocated QfsKeptMoment. A tombstone yields a snapshot
+ * that is being deleted. Returns NULL if the key is not that of a snapshot. */
 QfsKeptMoment *qfs_moment_of_record(const QfsRecord *record);
-gboolean qfs_record_is_automatic_moment(const QfsRecord *record); /* of any key */
+/* Returns TRUE if the record, which may have any key, stores an automatic snapshot. */
+gboolean qfs_record_is_automatic_moment(const QfsRecord *record);
 
 /* ---- read.c ---- */
 
+/* These functions serve GET and LIST from the snapshot request->moment. They fail with QFS_STALE
+ * if the snapshot has been deleted, and with QFS_IO if the requested names may have been lost. */
 void qfs_op_get_past(QfsCoordinator *c, QfsRequest *request);
 void qfs_op_list_past(QfsCoordinator *c, QfsRequest *request);
 
 /* ---- sweep.c ---- */
 
+/* Starts or continues a sweep of history if one is due. */
 void qfs_sweep_consider(QfsCoordinator *c);
 void qfs_sweep_stop(QfsCoordinator *c);
-/* A moment is gone. `is_urgent`: somebody waits for its room. */
+/* Requests a sweep because a snapshot has been deleted. `is_urgent` means that a request waits
+ * for the disk space. */
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
-/* The sweep counts `bytes` that the moments from `birth` up to `until` need. */
+/* Adds `bytes` to the disk space that the running sweep counts for the snapshots between `birth`
+ * and `until`. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
 
 /* ---- sweep_objects.c ---- */
 
-/* Discards the chunks of `objects` (QfsObjectId, taken over) that no record needs. With `counts`
- * the room of the others is counted. One run at a time: c->past.sweep.of_objects. */
+/* Starts discarding those chunks of `objects` (QfsObjectId) that no record needs, and takes
+ * ownership of the array. If `counts` is set, the size of the remaining chunks is counted. Only
+ * one such sweep may run at a time; it is c->past.sweep.of_objects. */
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts);
 void qfs_object_sweep_stop(QfsCoordinator *c);
-void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message); /* a listener */
+/* Called for each write, so that a running object sweep also sees the records that are sent
+ * while it runs. */
+void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message);
 
 G_END_DECLS

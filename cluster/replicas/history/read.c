@@ -1,10 +1,13 @@
-/* read.c - GET and LIST at a moment.
+/* read.c - serves GET and LIST from a snapshot.
  *
- * The living version counts if it was born at or before the moment. Else the first past version
- * counts whose UNTIL is not before the moment, if that one was born by then. The living version is
- * read first: it is replaced only after its past version is there (cluster/replicas/replication/history_state.h H2).
+ * A snapshot contains a key's current version if that version's `birth` is at or before the
+ * snapshot's position. Otherwise it contains the first historical version whose UNTIL is not
+ * before the position, provided that this version's `birth` is not after the position. The
+ * current version is read first, because a version is replaced only after its historical copy
+ * has been stored.
  *
- * An answer counts only if the moment is still kept at its end, for its versions go after it.
+ * A result is valid only if the snapshot still exists when the read ends, because its versions
+ * are collected after its deletion.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -17,7 +20,8 @@ static gboolean was_born(const QfsRecord *record, guint64 moment) {
   return record != NULL && (record->birth <= moment || BROKEN(past_shows_later_version));
 }
 
-/* A past version under its living key. `seq` tells its UNTIL, so that it can be found again. */
+/* Returns a copy of a historical version under its original key. The copy's `seq` is set to the
+ * UNTIL position of the history key, so that the historical version can be found again. */
 static QfsRecord *as_it_was(const QfsRecord *past) {
   QfsRecord *record = qfs_record_copy(past);
   g_free(record->key);
@@ -25,7 +29,8 @@ static QfsRecord *as_it_was(const QfsRecord *past) {
   return record;
 }
 
-/* Lists past versions of the directory of `key`, from behind those of `key` up to `until`. */
+/* Lists the historical versions in the directory of `key`, starting after the history key formed
+ * from `key` and `until`. */
 static void list_past(QfsCoordinator *c, QfsOp *op, const char *key, guint64 until, guint limit,
                       QfsListDone done, gpointer data) {
   g_autofree char *dir = qfs_past_key(key, until);
@@ -34,7 +39,8 @@ static void list_past(QfsCoordinator *c, QfsOp *op, const char *key, guint64 unt
   qfs_list_names(c, op, dir, slash + 1, limit, done, data);
 }
 
-/* `status`, unless nobody waits or the moment can't be read. */
+/* Returns `status` if the request is still waiting and its snapshot is still readable, and an
+ * error otherwise. */
 static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
   if (op->request == NULL || !c->past.is_loaded)
     return QFS_NO_QUORUM;
@@ -43,9 +49,9 @@ static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus stat
 
 /* ---- GET ---- */
 
-/* The search for the version of one key. */
+/* State of the search for the version that one key has in a snapshot. */
 typedef struct {
-  QfsOp *op; /* borrowed: `data` keeps it */
+  QfsOp *op; /* The waiting operation. The reference is held by `data`. */
   char *key;
   QfsFetchDone done;
   gpointer data;
@@ -57,7 +63,8 @@ static void search_end(QfsCoordinator *c, Search *search, QfsStatus status, QfsR
   g_free(search);
 }
 
-/* FALSE: the search has ended. */
+/* Returns TRUE if the search may continue. Otherwise reports the error to the callback and frees
+ * the search. */
 static gboolean search_goes_on(QfsCoordinator *c, Search *search, QfsStatus status) {
   status = unless_ended(c, search->op, status);
   if (status != QFS_OK)
@@ -123,8 +130,9 @@ static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
     qfs_fetch(c, search->key, living_fetched, search);
 }
 
-/* A past version that was shown before needs no listing. Any one of the key will do that spans the
- * moment (H3). */
+/* Finds the version of `key` in the request's snapshot. If the request carries a historical
+ * version that was returned earlier, that version is fetched directly, which saves a listing.
+ * Any historical version of the key whose lifetime includes the snapshot is correct. */
 static void fetch_then(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                        gpointer data) {
   Search *search = g_new(Search, 1);
@@ -147,15 +155,18 @@ void qfs_op_get_past(QfsCoordinator *c, QfsRequest *request) {
 /* ---- LIST ---- */
 
 typedef struct {
-  char *after;    /* names up to this one are done; NULL: none */
-  char *cut;      /* names behind this one are not known; NULL: all are */
-  GTree *entries; /* name -> QfsRecord */
+  char *after; /* The listing continues after this name, or starts at the first name if NULL. */
+  /* The entries are known to be complete only up to this name; NULL if they are complete to the
+   * end. */
+  char *cut;
+  GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;
 } List;
 
 static void list_living(QfsCoordinator *c, QfsOp *op);
 
-/* FALSE: the op is answered. */
+/* Returns TRUE if the listing may continue. Otherwise the request has been answered with an
+ * error. */
 static gboolean goes_on(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   status = unless_ended(c, op, status);
   if (status != QFS_OK && op->request != NULL)
@@ -171,7 +182,8 @@ static gboolean is_behind_cut(const List *list, const char *name) {
   return list->cut != NULL && strcmp(name, list->cut) > 0;
 }
 
-/* Of a directory that may lack names, those that are left come first, and then the error. */
+/* Answers the request with one page. If entries of the directory may have been lost, the
+ * surviving entries are returned first, and the page after them fails with QFS_IO. */
 static void end_page(QfsCoordinator *c, QfsOp *op) {
   List *list = op->extra;
   QfsRequest *request = op->request;
@@ -180,7 +192,8 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
   for (; at != NULL && entries->len < list->limit && !is_behind_cut(list, g_tree_node_key(at));
        at = g_tree_node_next(at))
     g_ptr_array_add(entries, qfs_record_ref(g_tree_node_value(at)));
-  if (entries->len == 0 && list->cut != NULL) { /* all of these were born later */
+  /* All names so far are newer than the snapshot, so read on. */
+  if (entries->len == 0 && list->cut != NULL) {
     g_free(list->after);
     list->after = g_steal_pointer(&list->cut);
     list_living(c, op);
@@ -192,7 +205,8 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
   qfs_op_finish(c, op, may_lack && request->entries->len == 0 ? QFS_IO : QFS_OK);
 }
 
-/* TRUE: the page is complete. */
+/* Adds the historical versions that belong to the snapshot to the listing. Returns TRUE if the
+ * page is complete. */
 static gboolean add_past(List *list, const GPtrArray *records, guint64 moment, guint *n_added) {
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *past = records->pdata[i];
@@ -243,7 +257,8 @@ static void living_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *record
     if (more)
       list->cut =
           g_strdup(qfs_key_name(((const QfsRecord *)records->pdata[records->len - 1])->key));
-    /* The root's own versions have the empty name, and so are passed over. */
+    /* The root directory's own historical versions have the empty name, so the listing skips
+     * them. */
     g_autofree char *key = qfs_key_join(op->request->key, list->after != NULL ? list->after : "");
     op->tries = 0;
     list_past(c, op, key, G_MAXUINT64, PAST_PAGE, past_listed, qfs_op_ref(op));

@@ -1,8 +1,10 @@
-/* snapshot_record.c - a moment as a record, so that nodes keep it like any other.
+/* snapshot_record.c - stores a snapshot as an ordinary record, so that nodes replicate it like
+ * any other.
  *
- * The key is QFS_MOMENTS_DIR and the position, in hexadecimal digits. The record is a symbolic
- * link, because listings bring the targets of those along. The target is "automatic", "snapshot
- * NAME" or "lost DIRECTORY". mtime is the wall clock, and atime the uptime.
+ * The key consists of QFS_MOMENTS_DIR and the snapshot's position in hexadecimal. The record is
+ * a symbolic link, because listings include link targets. The target is "automatic", "snapshot
+ * NAME" or "lost DIRECTORY". The mtime holds the wall-clock time, and the atime holds the
+ * store's uptime.
  */
 #include "cluster/replicas/history/history.h"
 

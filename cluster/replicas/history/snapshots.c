@@ -1,15 +1,18 @@
-/* snapshots.c - moments are taken, stored and ended.
+/* snapshots.c - creates, stores and deletes snapshots.
  *
- *   taken -> all before it is settled: stored -> its record is settled: kept -> ending -> gone
+ * A new snapshot is first given a position. Its record is stored when all operations before that
+ * position are durable, and it becomes readable when the record is durable. A deleted snapshot
+ * is forgotten when its tombstone is on stable storage.
  *
- * An automatic moment is taken QFS_MOMENT_STEP_S after a change. One is also taken before the first
- * change of a mount, so that the last changes of the former mount can be had back; and likewise
- * after history was ended on request.
+ * An automatic snapshot is taken QFS_MOMENT_STEP_S seconds after a change. One is also taken
+ * before the first change of a mount, so that the last changes of the previous mount can be
+ * restored, and likewise after history was deleted on request.
  *
- * Automatic moments end when a new one is kept (cluster/retention.h), or when room is short. They may
- * take as much of a disk as is still free there. Then the older half ends. When a write waits for
- * room, all of them end. One that is held ends only on request. On a disk that is nearly full none
- * is taken: there a delete is to make room.
+ * Automatic snapshots expire when a new one becomes readable (cluster/retention.h). They may use
+ * as much of a disk as is still free on it; beyond that, the older half is deleted. When a write
+ * waits for disk space, all of them are deleted. A snapshot that is held is deleted only on
+ * request. No automatic snapshot is taken while a disk is nearly full, so that deleting a file
+ * frees space.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -18,9 +21,11 @@
 #include <string.h>
 
 #define RETRY_US (500 * 1000)
-/* A moment that was read within this time ends only for a write: somebody may be copying it. */
+/* A snapshot that was read within this time is deleted automatically only if a write needs the
+ * space, because a user may be copying from it. */
 #define IN_USE_US (60 * G_USEC_PER_SEC)
-/* A list of moments waits for one that was taken within this time. */
+/* A request to list the snapshots waits for an unfinished snapshot that was taken within this
+ * time. */
 #define AWAITED_US (2 * G_USEC_PER_SEC)
 #define ANY_DIRECTORY "*"
 
@@ -64,7 +69,7 @@ gboolean qfs_past_may_work(const QfsCoordinator *c) {
          qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
 }
 
-/* ---- beginning and ending ---- */
+/* ---- Creating and deleting snapshots ---- */
 
 static QfsKeptMoment *take(QfsCoordinator *c) {
   QfsKeptMoment *kept = g_new0(QfsKeptMoment, 1);
@@ -107,7 +112,7 @@ static void end_by_age(QfsCoordinator *c, const QfsKeptMoment *newest) {
   }
 }
 
-/* ---- room ---- */
+/* ---- Disk space ---- */
 
 static gboolean is_a_disk_nearly_full(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
@@ -176,7 +181,7 @@ static void mind_room(QfsCoordinator *c) {
   end_oldest_automatic(c, (n + 1) / 2, FOR_THRIFT);
 }
 
-/* ---- automatic moments ---- */
+/* ---- Automatic snapshots ---- */
 
 static gboolean has_rows(const QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
@@ -217,7 +222,7 @@ static void take_automatic_if_due(QfsCoordinator *c) {
     qfs_wake_at(c, c->past.due_us);
 }
 
-/* ---- lost rows ---- */
+/* ---- Lost rows ---- */
 
 gboolean qfs_past_may_lack(const QfsCoordinator *c, guint64 position, const char *dir) {
   for (guint i = 0; i < c->past.moments->len; i++) {
@@ -251,7 +256,8 @@ void qfs_past_record_lost(QfsCoordinator *c, const char *key) {
 
 void qfs_past_keys_lost(QfsCoordinator *c) {
   note_loss(c, ANY_DIRECTORY);
-  for (guint i = 0; i < c->past.moments->len; i++) /* their records may be lost, too */
+  /* The snapshots' own records may be lost too, so store them again. */
+  for (guint i = 0; i < c->past.moments->len; i++)
     moment_at(c, i)->seq = moment_at(c, i)->round = 0;
 }
 
@@ -261,7 +267,7 @@ static void end_notes_of_no_moment(QfsCoordinator *c) {
       end(c, moment_at(c, i), FALSE);
 }
 
-/* ---- from state to state ---- */
+/* ---- State transitions ---- */
 
 static void answer(QfsCoordinator *c, QfsKeptMoment *kept) {
   QfsOp *op = g_steal_pointer(&kept->op);
@@ -292,7 +298,9 @@ static void store(QfsCoordinator *c, QfsKeptMoment *kept) {
   kept->seq = qfs_past_write(c, records);
 }
 
-/* Not by the settled mark: a write that waits for room holds that back. */
+/* Returns TRUE once the snapshot's tombstone is on stable storage on all replicas. This counts
+ * sync rounds instead of using the durable mark, which a write that waits for disk space holds
+ * back. */
 static gboolean has_ended(QfsCoordinator *c, QfsKeptMoment *kept) {
   if (BROKEN(moment_ends_before_durable))
     return kept->seq != 0;
@@ -303,7 +311,7 @@ static gboolean has_ended(QfsCoordinator *c, QfsKeptMoment *kept) {
   return kept->round != 0 && kept->round <= c->settle.done;
 }
 
-/* TRUE: it is gone. */
+/* Moves a snapshot to its next state if possible. Returns TRUE if its deletion is complete. */
 static gboolean advance(QfsCoordinator *c, QfsKeptMoment *kept) {
   const gboolean is_ripe = kept->state != MOMENT_TAKEN || kept->lost_in != NULL ||
                            (c->past.is_loaded && (c->settled >= kept->moment.position ||
@@ -316,7 +324,7 @@ static gboolean advance(QfsCoordinator *c, QfsKeptMoment *kept) {
     answer(c, kept);
     if (is_automatic(kept))
       end_by_age(c, kept);
-    if (kept->is_urgent) /* for a list that is parked */
+    if (kept->is_urgent) /* Wake up any parked request that waits to list this snapshot. */
       qfs_wake_at(c, now_us(c));
   }
   if (kept->state == MOMENT_ENDING && has_ended(c, kept)) {
@@ -339,7 +347,7 @@ static gboolean advance(QfsCoordinator *c, QfsKeptMoment *kept) {
   return FALSE;
 }
 
-/* ---- loading ---- */
+/* ---- Loading snapshots at startup ---- */
 
 static gint by_position(gconstpointer a, gconstpointer b) {
   const guint64 x = (*(QfsKeptMoment *const *)a)->moment.position,
@@ -358,10 +366,11 @@ static void end_loading(QfsCoordinator *c) {
   gint64 uptime_s = 0;
   for (guint i = 0; i < c->past.moments->len; i++)
     uptime_s = MAX(uptime_s, moment_at(c, i)->moment.uptime_s);
-  /* Each mount counts as one step at least, so that short mounts do not pile moments up. */
+  /* Each mount adds at least one snapshot interval to the uptime, so that snapshots still expire
+   * when all mounts are short. */
   c->past.uptime_base_us -= (uptime_s + QFS_MOMENT_STEP_S) * G_USEC_PER_SEC;
   c->past.is_loaded = TRUE;
-  qfs_sweep_want(c, FALSE); /* the last life may have ended before its sweep */
+  qfs_sweep_want(c, FALSE); /* The previous run may have stopped before it finished its sweep. */
   if (c->config.history_s == 0)
     end_oldest_automatic(c, G_MAXUINT, ON_REQUEST);
 }
@@ -370,7 +379,8 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
                    gpointer data) {
   for (guint i = 0; status == QFS_OK && i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
-    /* H4: a loss of power may still take a tombstone that is not settled. */
+    /* A snapshot whose tombstone is not yet durable is loaded too. A power failure could still
+     * undo the deletion, so its versions must be preserved. */
     QfsKeptMoment *kept =
         qfs_record_exists(record) || record->seq > c->settled ? qfs_moment_of_record(record) : NULL;
     if (kept != NULL && is_known(c, kept->moment.position))
@@ -403,7 +413,7 @@ static void load_if_due(QfsCoordinator *c) {
   qfs_list_whole(c, QFS_MOMENTS_DIR, NULL, listed, NULL);
 }
 
-/* ---- events ---- */
+/* ---- Events ---- */
 
 void qfs_past_init(QfsCoordinator *c) {
   c->past.moments = g_ptr_array_new_with_free_func(moment_free);
@@ -454,7 +464,7 @@ gboolean qfs_past_is_quiet(const QfsCoordinator *c) {
          (c->closing || (c->past.sweep.run == NULL && !c->past.sweep.is_wanted));
 }
 
-/* ---- requests ---- */
+/* ---- Requests ---- */
 
 static GArray *readable_moments(const QfsCoordinator *c) {
   GArray *moments = qfs_moments_new();
@@ -513,7 +523,8 @@ static void end_history(QfsCoordinator *c, QfsOp *op) {
   qfs_op_finish(c, op, QFS_OK);
 }
 
-/* Else `rm f; undelete f` would miss the moment that was taken before the rm. */
+/* Returns TRUE if a listing of the snapshots should wait for the newest one to become readable.
+ * Otherwise `rm f; undelete f` would miss the snapshot that was taken before the rm. */
 static gboolean awaits_newest(QfsCoordinator *c) {
   if (!is_one_on_its_way(c) || !qfs_past_may_work(c))
     return FALSE;

@@ -1,13 +1,14 @@
-/* sweep.c - deletes the past versions that no moment needs, and counts the room of the others.
+/* sweep.c - deletes the historical versions that no snapshot needs, and counts the disk space of
+ * the rest.
  *
- * A sweep walks the past versions of each node, without their data. The first holder of a key
- * speaks for it. A version without a moment between its birth and its UNTIL gets a tombstone, and
- * its object is swept (sweep_objects.c). Then the objects of the other versions are swept, to count
- * their chunks.
+ * A sweep walks the historical versions on each node without reading their data. Each key is
+ * handled at its first replica. A version with no snapshot between its `birth` and its UNTIL
+ * position gets a tombstone, and its object is swept (sweep_objects.c). The objects of the
+ * remaining versions are then swept to count their chunks.
  *
- * Tombstones are ordinary writes, so a sweep goes on while nodes are away. A sweep costs as much as
- * there are past versions. So a pause follows it that is twenty times as long, up to a minute,
- * unless somebody waits for room.
+ * Tombstones are ordinary writes, so a sweep can run while nodes are unavailable. Its cost is
+ * proportional to the number of historical versions. Each sweep is therefore followed by a pause
+ * twenty times as long, up to one minute, unless a request is waiting for disk space.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

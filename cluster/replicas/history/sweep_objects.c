@@ -1,14 +1,19 @@
-/* sweep_objects.c - chunks of some objects that neither a living nor a past version needs.
+/* sweep_objects.c - discards the chunks of given objects that no current or historical version
+ * needs.
  *
- * A write does not discard chunks that a past version may name (requests/commit.c). They go here.
- * A run asks all in-sync nodes for the records that name its objects, and adds the records that are
- * on their way meanwhile. Every later version is made from one of these. An object without a record
- * is garbage. Of the others one holder lists the rows, and a row is garbage if each record that
- * owns it owns a newer whole one of that index. Garbage goes as ever: after a round of settling, and when
- * nobody has it pinned (replication/chunked_values.c).
+ * A write does not discard chunks that a historical version may refer to (requests/commit.c);
+ * they are discarded here instead. A sweep asks all in-sync nodes for the records that refer to
+ * its objects, and adds the records that are sent in the meantime. Every later version derives
+ * from one of these records.
  *
- * Unlike cluster/replicas/gc/chunks.c a run goes on while nodes are away and while its objects are written. So it
- * leaves rows of a living value alone that no record owns: they may be those of a write under way.
+ * An object without a record is garbage. For each other object, one replica lists the rows. A
+ * row is garbage if every record that owns it also owns a newer whole row for the same index. As
+ * usual, garbage is deleted after a sync round and when no reader pins the object
+ * (replication/chunked_values.c).
+ *
+ * Unlike cluster/replicas/gc/chunks.c, this sweep runs while nodes are unavailable and while its
+ * objects are being written. It therefore keeps those rows of a current value that no record
+ * owns, because they may belong to a write in flight.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/protocol/range_digest.h"

@@ -1,19 +1,22 @@
-/* evict.c - the operator declares a node's replica lost for good.
+/* evict.c - handles the operator's declaration that a node's replica is permanently lost.
  *
- * What an evicted node alone held is lost by decision, so nothing waits for it any more: keys whose
- * newest version may be hidden at missing nodes are blocked only while one of those is not evicted,
- * the in-sync set may shrink without it, tombstones are collected without it. The view remembers it
- * (QFS_MARK_EVICTED), and its file is wiped before it joins again, whatever it holds by then.
- * Without a majority the decision is kept in memory, counts at once, and goes into the next view.
+ * The operator accepts the loss of data that only an evicted node had, so nothing waits for that
+ * node any more. A key whose newest version may be on missing nodes stays blocked only while one
+ * of them is not evicted. The in-sync set may shrink without the node, and tombstones are
+ * collected without it. The view records the eviction (QFS_MARK_EVICTED), and the node's replica
+ * is wiped before it rejoins, whatever it contains by then. Without a majority, the eviction
+ * takes effect at once in memory and is stored with the next view.
  *
- * When as many are evicted as a key has holders, some keys have lost all of them. Then the others
- * take over first (rebalance.c), and only then does anybody return: of such a key the newest
- * version counts that the others happen to have, or it is gone; a value that lost all holders of
- * its chunks is removed, for holes would be read in their place. Lost directories are made anew
- * when all is compared after that (lost_directories.c).
+ * If K or more nodes are evicted, some keys have lost all their replicas. The surviving nodes
+ * then take over (rebalance.c) before any node may rejoin. Such a key keeps the newest version
+ * that the survivors happen to have, or disappears. A value that has lost all replicas of its
+ * chunks is removed, because it would otherwise read as holes. The scrub that follows recreates
+ * lost directories (lost_directories.c).
  *
- * E1. An evicted node is in no in-sync set before it was wiped and has caught up.
- * E2. Where some missing node is not evicted, what it may hold is waited for as ever.
+ * Invariants:
+ * - E1. An evicted node joins no in-sync set until it has been wiped and has caught up.
+ * - E2. The store still waits for the data that a missing node may have, unless that node is
+ *   evicted.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -26,7 +29,7 @@ QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
   return set;
 }
 
-/* Closed by decision, and to stay so. */
+/* Returns the evicted nodes that are closed and that the operator has not restarted. */
 QfsNodeSet qfs_evicted_away(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= c->n_peers; i++)
@@ -54,7 +57,7 @@ gboolean qfs_evictions_are_remembered(const QfsCoordinator *c) {
   return TRUE;
 }
 
-/* ---- what is lost ---- */
+/* ---- Determining what is lost ---- */
 
 gboolean qfs_has_lost(const QfsCoordinator *c) {
   guint holders = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
@@ -66,8 +69,8 @@ gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
   return holders != 0 && qfs_is_given_up(c, holders);
 }
 
-/* May enough of them have been the only ones that acknowledged some write, which was not
- * settled? */
+/* Returns TRUE if evicted nodes alone may have formed the write quorum of a write that was
+ * acknowledged but not yet durable. */
 static gboolean has_lost_writes(const QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_unsettled; i++) {
     const QfsViewSet set = qfs_view_unsettled(c, i);
@@ -77,7 +80,8 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Each eviction once: somebody may have seen it meanwhile. */
+/* Reports the possible loss of data once per eviction, because the operator may have dismissed
+ * an earlier report in the meantime. */
 static void tell_lost(QfsCoordinator *c) {
   const QfsNodeSet nodes = qfs_evicted(c);
   if (c->config.lost != NULL && (nodes & ~c->losses_told) != 0)
@@ -85,13 +89,15 @@ static void tell_lost(QfsCoordinator *c) {
   c->losses_told = nodes;
 }
 
-/* Others have taken over, with what was left of lost keys. Who is away, evicted or not, may have
- * other versions of these, which it must not bring back. */
+/* Accepts the loss of keys after the surviving nodes have taken over what remains of them. Every
+ * node that is out of sync is treated as evicted too, because it may have other versions of
+ * these keys, which must not reappear. */
 void qfs_evict_strays(QfsCoordinator *c) {
   if (!qfs_has_lost(c))
     return;
   QFS_ANNOUNCE(losses_accepted, c);
-  tell_lost(c); /* without a view it could not be known at the command */
+  /* If no view was known when the node was evicted, the loss could not be reported then. */
+  tell_lost(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
       qfs_log(c, G_LOG_LEVEL_WARNING,
@@ -100,10 +106,10 @@ void qfs_evict_strays(QfsCoordinator *c) {
     }
 }
 
-/* ---- by command ---- */
+/* ---- The evict command ---- */
 
-/* Does the node hold the store's data, as far as can be known now? Before the start is over nobody
- * is trusted, and whoever remembers a view counts. */
+/* Returns TRUE if the node has the store's data, as far as is known now. Until recovery ends no
+ * node is in sync, so any node that has stored a view counts. */
 static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || peer->rebuild)
     return FALSE;
@@ -119,14 +125,16 @@ static gboolean is_last(const QfsCoordinator *c, guint node) {
   return TRUE;
 }
 
-/* Against slips of the hand: only who is closed, has failed, or holds nothing yet. */
+/* Returns TRUE if the node is in use. To guard against mistakes, only a node that is closed, has
+ * failed or has no usable data may be evicted. */
 static gboolean is_in_use(const QfsPeer *peer) {
   switch (peer->state) {
   case PEER_CLOSED:
   case PEER_SUSPECT:
     return FALSE;
   case PEER_OPENING:
-    return peer->greeted_us == 0; /* else it is asked again after a silence */
+    /* A node that is being contacted again after a silence is not in use. */
+    return peer->greeted_us == 0;
   case PEER_KNOWN:
   case PEER_JOINING:
     return !peer->rebuild && peer->meta.has_view;
@@ -169,8 +177,9 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer) {
   return QFS_OK;
 }
 
-/* Closed, and in a view; or no view can be made now. Who waits for a disk that hangs closes when
- * that answers, and is given up before. */
+/* Returns TRUE once the node is closed and a view records the eviction, or no view can be made
+ * now. A node whose disk hangs cannot close until the disk responds, so its eviction does not
+ * wait for that. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((peer->process != 0 && !peer->is_slow) || c->view_dirty || c->recovery != NULL)
     return FALSE;

@@ -1,9 +1,9 @@
-/* lag.c - of how many keys a node that is away lacks the newest version.
+/* lag.c - counts the keys whose newest version an unavailable node lacks.
  *
- * Counted are its own keys that changed since it was in sync last, each once, when a write is
- * complete without it. After a crash those may be among them that it had not told to be on its
- * disk. What it missed before this coordinator's time is not known, nor what is left of a replica
- * that is to be rebuilt.
+ * A key counts once if the node is one of its usual replicas and a write of the key has
+ * completed without the node since the node was last in sync. After a node crashes, the count
+ * may include keys that it had not yet confirmed as durable. The count is unknown for a node
+ * that fell out of sync before this coordinator started, and for a node that must be rebuilt.
  */
 #include "cluster/replicas/coordinator_private.h"
 
@@ -11,7 +11,8 @@ void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const QfsMessageType type = write->message->type;
   const QfsNodeSet all = qfs_view_all(c);
   QfsNodeSet without = all & ~qfs_peers_in(c, PEER_TRUSTED) & ~write->acked;
-  if (type != QFS_MESSAGE_APPLY && type != QFS_MESSAGE_COMMIT) /* no record changes */
+  /* Other message types change no record. */
+  if (type != QFS_MESSAGE_APPLY && type != QFS_MESSAGE_COMMIT)
     return;
   for (; without != 0; without &= without - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(without) + 1];

@@ -1,50 +1,55 @@
-/* liveness.c - who is away, and who only waits for its disk.
+/* liveness.c - distinguishes nodes that are unreachable from nodes that only wait for their
+ * disks.
  *
- * These are two facts. A node that owes answers is asked for a heartbeat, which needs no disk: who
- * does not even give that is *silent*; its process or its link is gone. Who does is *slow*.
- *  L1. A silent node is given up after half the timeout if the others can do without it. If they
- *      can't, requests that need it end at their deadlines, and later ones at once.
- *  L2. A slow node is given up only when enough others are several times quicker, and it still
- *      counts as present: what the others can't do alone waits for it.
- *  L3. Deadlines stand still while those who are present would do and one of them waits for its
- *      disk. Who was given up would not do while somebody is silent from whom it has to learn what
- *      it missed, nor while the store closes: no node catches up then.
- *  L4. So do those of requests that wait for others of this mount, as for the lock of a key, while
- *      those who are present would do: however long that takes, no node is away. They run while
- *      a write waits for space on a disk, which may never come.
- * Whoever was given up is greeted anew again and again, and catches up.
+ * A node with overdue replies is sent a heartbeat, which needs no disk access. A node that does
+ * not answer the heartbeat is *silent*, meaning that its process or its link is gone. A node
+ * that does answer is *slow*.
+ *
+ * - L1. A silent node is suspected after half the request timeout if the other nodes can do
+ *   without it. If they cannot, the requests that need it fail at their deadlines, and later
+ *   requests fail at once.
+ * - L2. A slow node is suspected only if enough other nodes are several times faster. It still
+ *   counts as present, so requests that the others cannot complete alone wait for it.
+ * - L3. Request deadlines are paused while the present nodes suffice and one of them waits for
+ *   its disk. A suspected node does not count for this while a node from which it must catch up
+ *   is silent, or while the store is closing, because it cannot catch up then.
+ * - L4. The deadlines of requests that wait for other requests, for example for the lock of a
+ *   key, are also paused while the present nodes suffice, because no node is at fault. They keep
+ *   running while a write waits for disk space, which may never become free.
+ *
+ * The coordinator keeps contacting a suspected node, which catches up when it responds.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-/* A node is given up for being slow when enough others are so many times quicker ... */
+/* A slow node is suspected only if enough other nodes are faster by this factor. */
 #define SLOW_FACTOR 4
-/* ... by the longest that each took lately: this counts half after so long. */
+/* Half-life of a node's recent worst response time, by which the speeds of nodes are compared. */
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
-/* When new writes wait because too much is on its way, slow is who has owed an answer for so
- * long. */
+/* While new writes are blocked because too many are in flight, a node counts as slow once a
+ * reply has been outstanding for this long. */
 #define CROWDED_US (250 * 1000)
 #define CROWDED_LOOK_US (50 * 1000)
-/* What can't be done while it is held up is tried again after so long. */
+/* Interval at which work is retried while it waits for a view change or for a slow node. */
 #define HELD_UP_LOOK_US (50 * 1000)
-/* Who was in sync for so long may begin anew with suspicions. */
+/* A node's count of suspicions is reset after it has been in sync for this long. */
 #define FORGIVEN_US (30 * G_USEC_PER_SEC)
 
 static gint64 patience_us(const QfsCoordinator *c) {
   return (gint64)c->config.timeout_ms * 500;
 }
 
-/* How often heartbeats are asked for. */
+/* Returns the interval between heartbeats. */
 static gint64 beat_us(const QfsCoordinator *c) {
   return (gint64)c->config.timeout_ms * 100;
 }
 
-/* What takes longer than this waits for a disk. */
+/* Returns the response time above which a node is assumed to be waiting for its disk. */
 static gint64 usual_us(const QfsCoordinator *c) {
   return beat_us(c) / 2;
 }
 
-/* ---- signs of life ---- */
+/* ---- Heartbeats and replies ---- */
 
 static void note_alive(QfsPeer *peer, gint64 at_us) {
   peer->alive_us = MAX(peer->alive_us, at_us);
@@ -52,7 +57,8 @@ static void note_alive(QfsPeer *peer, gint64 at_us) {
     peer->silent_since_us = MAX(peer->silent_since_us, at_us);
 }
 
-/* It was alive when it was asked: a link may be slow, too. */
+/* A reply to a heartbeat only proves that the node was alive when the heartbeat was sent,
+ * because the link may be slow. The cookie holds that time. */
 void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply) {
   QfsPeer *peer = &c->peer[reply->node];
   if (reply->incarnation != peer->incarnation)
@@ -68,18 +74,18 @@ void qfs_peer_answered(QfsPeer *peer, gint64 took_us, gint64 now_us) {
   peer->late_at_us = now_us;
 }
 
-/* The longest that an answer took lately. */
 gint64 qfs_peer_late_us(const QfsPeer *peer, gint64 now_us) {
   const gint64 age = (now_us - peer->late_at_us) / HALF_LIFE_US;
   return age >= 32 ? 0 : peer->late_us >> age;
 }
 
-/* What it was asked first, and has not answered, is so old. */
+/* Returns the age of the node's oldest unanswered request or direct read. */
 static gint64 owes_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   return MAX(qfs_rpc_oldest_us(peer, now_us), qfs_reads_oldest_us(c, peer, now_us));
 }
 
-/* Out of the in-sync set because of its disk, and not back yet. */
+/* Returns TRUE if the node was removed from the in-sync set because of its slow disk and has not
+ * rejoined. */
 static gboolean is_slow_outsider(const QfsPeer *peer) {
   return peer->is_slow && peer->state != PEER_TRUSTED && peer->state != PEER_CLOSED;
 }
@@ -107,7 +113,7 @@ static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
   }
 }
 
-/* ---- silent nodes ---- */
+/* ---- Silent nodes ---- */
 
 static gboolean is_silent(const QfsPeer *peer, gint64 for_us, gint64 now_us) {
   return peer->silent_since_us != 0 && now_us - peer->silent_since_us >= for_us;
@@ -122,7 +128,7 @@ static QfsNodeSet silent_for(const QfsCoordinator *c, gint64 for_us, gint64 now_
 }
 
 QfsNodeSet qfs_peers_silent(const QfsCoordinator *c) {
-  gboolean owed = FALSE; /* mostly nothing is, and what time it is need not be known */
+  gboolean owed = FALSE; /* Usually no reply is outstanding, and the clock need not be read. */
   for (guint i = 1; i <= c->n_peers; i++)
     owed = owed || (c->peer[i].state == PEER_TRUSTED && c->peer[i].silent_since_us != 0);
   return owed ? silent_for(c, patience_us(c) * 3 / 2, c->env->now_us(c->env)) &
@@ -158,7 +164,8 @@ static void give_up(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   qfs_peer_lost(c, peer, PEER_SUSPECT);
 }
 
-/* L1. */
+/* Suspects the nodes that have been silent for half the request timeout. An in-sync node is kept
+ * if the other nodes cannot do without it. */
 static void give_up_silent(QfsCoordinator *c, gint64 now_us) {
   const QfsNodeSet silent = silent_for(c, patience_us(c), now_us) & qfs_peers_alive(c);
   if (silent == 0)
@@ -173,7 +180,7 @@ static void give_up_silent(QfsCoordinator *c, gint64 now_us) {
   }
 }
 
-/* ---- slow nodes ---- */
+/* ---- Slow nodes ---- */
 
 gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us) {
   const gint64 now_us = c->env->now_us(c->env);
@@ -189,7 +196,7 @@ gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, g
   return qfs_peers_suffice(c, quick);
 }
 
-/* L2. */
+/* Suspects each slow node if enough other nodes are several times faster. */
 static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
   const gboolean crowded =
       (c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX) &&
@@ -208,9 +215,9 @@ static void give_up_slow(QfsCoordinator *c, gint64 now_us) {
   }
 }
 
-/* ---- those who are present ---- */
+/* ---- Nodes that are present ---- */
 
-/* It owes nothing for long, or has given a sign of life since. */
+/* Returns TRUE if the node has responded recently or has no overdue reply. */
 static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   if (peer->state == PEER_CLOSED || (peer->state == PEER_SUSPECT && !peer->is_slow))
     return FALSE;
@@ -220,8 +227,8 @@ static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 
          owes_us(c, peer, now_us) < usual_us(c);
 }
 
-/* Can every key be written? A view may be allowed that has fewer members than a write needs: others
- * are to catch up from them. */
+/* Returns TRUE if these nodes suffice to write every key. A valid view is not enough, because a
+ * view may have fewer members than a write quorum so that other nodes can catch up from them. */
 static gboolean would_do(const QfsCoordinator *c, QfsNodeSet present, QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
          (qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c)) ||
@@ -230,8 +237,9 @@ static gboolean would_do(const QfsCoordinator *c, QfsNodeSet present, QfsNodeSet
 
 typedef struct {
   QfsNodeSet present;
-  QfsNodeSet outside; /* of these: out of the in-sync set because of their disks */
-  QfsNodeSet waiting; /* of the others: answered heartbeats, and not what they were asked */
+  /* Present nodes that are out of the in-sync set because of their slow disks. */
+  QfsNodeSet outside;
+  QfsNodeSet waiting; /* Other present nodes that answer heartbeats but have overdue replies. */
 } Presence;
 
 static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
@@ -257,8 +265,9 @@ static Presence look_around(const QfsCoordinator *c, gint64 now_us) {
   return seen;
 }
 
-/* Also for a view, which a majority has to promise: an outsider whose disk hangs once more is asked
- * in vain. */
+/* Returns TRUE if the store can proceed without the nodes that were suspected for slow disks.
+ * These nodes do not count towards the majority for a new view either, because their disks may
+ * hang again. */
 static gboolean do_without_outsiders(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet others = seen->present & qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
@@ -282,7 +291,7 @@ gboolean qfs_waits_for_outsiders(const QfsCoordinator *c) {
          !BROKEN(outsiders_not_awaited);
 }
 
-/* ---- what is waited for ---- */
+/* ---- Waiting for nodes ---- */
 
 gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing) {
   return missing != 0 && !qfs_view_has_majority(c, qfs_peers_alive(c) & ~missing);
@@ -313,7 +322,8 @@ void qfs_held_up_look(QfsCoordinator *c) {
     qfs_wake_at(c, c->liveness.held_up_until_us);
 }
 
-/* L3, L4. */
+/* Pauses request deadlines while enough nodes are present, because requests then wait only for
+ * slow disks or for each other. */
 static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   const gint64 since_us = MIN(now_us - c->liveness.looked_us, 2 * beat_us(c));
   c->liveness.looked_us = now_us;

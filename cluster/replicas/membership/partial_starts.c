@@ -1,17 +1,21 @@
-/* partial_starts.c - what starts did without, that had not met all nodes.
+/* partial_starts.c - records the starts that went ahead although some nodes were missing.
  *
- * While some keys are blocked the others are served, and what is done then builds on what was found
- * of them. A directory of which only a node that is away has the tombstone, which nobody
- * acknowledged, is there, and files are made in it. When that node returns, in this life or in a
- * later one, the tombstone must not win, as it would by its timestamp. So before anything is served
- * the view says which nodes were met: of a key that was not blocked nothing else counts of the time
- * before.
+ * After such a start, some keys are blocked and the others are served. New writes then build on
+ * the versions that recovery found. For example, a missing node may have the only copy of an
+ * unacknowledged tombstone of a directory. The directory still exists, and users create files in
+ * it. When that node returns, in this run of the daemon or a later one, the tombstone must not
+ * win despite its higher timestamp. Before any request is served, the view therefore records
+ * which nodes recovery has read. For a key that was not blocked, any other version from before
+ * that start is discarded.
  *
- * P1. The unsettled sets of a view keep their places while some are blocked, so that the first
- *     n_sets are those that were unsettled then. When they are dropped everything is settled, and
- *     void_below takes the place of what is here.
- * P2. An entry goes when a later one accounts for all keys for which it did. If there are too many
- *     all the same, all keys are blocked instead: nothing can build on what was found then.
+ * Invariants:
+ * - P1. While keys are blocked, the view's list of in-sync sets with non-durable writes keeps
+ *   its order. The first n_sets entries are therefore those that existed at the partial start.
+ *   The list is cleared only when all writes are durable, and void_below then replaces the
+ *   records of partial starts.
+ * - P2. A record is dropped when a later one covers all the keys that it covered. If there are
+ *   still too many records, all keys are blocked instead, so that no write can build on what
+ *   recovery found.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

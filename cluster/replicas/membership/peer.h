@@ -1,4 +1,14 @@
-/* peer.h - what the coordinator knows of a node, and requests to it: coordinator.c, rpc.c. */
+/* peer.h - the coordinator's state for each node, its requests to nodes, and failure detection.
+ *
+ * A peer is the coordinator's record of one node. coordinator.c implements the state changes,
+ * rpc.c the requests, and liveness.c the detection of silent and slow nodes.
+ *
+ * The callback of a request is called at most once, with the reply or with NULL if the node was
+ * lost first. Replies from an earlier incarnation of a node are dropped. Callers pass each reply
+ * to qfs_peer_reply_ok or qfs_peer_has_done, which handle errors.
+ *
+ * Threading: all functions run inside the coordinator's events and never block.
+ */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -6,80 +16,115 @@
 
 G_BEGIN_DECLS
 
-/* CLOSED -> OPENING -> KNOWN -> (TRUSTED | JOINING -> TRUSTED); any -> CLOSED; TRUSTED, JOINING,
- * KNOWN -> SUSPECT (silent) -> OPENING (greeted anew). */
+/* The state of a node as the coordinator sees it. The transitions are:
+ *   CLOSED -> OPENING -> KNOWN -> TRUSTED, directly or through JOINING
+ *   KNOWN, JOINING, TRUSTED -> SUSPECT      the node is silent or slow
+ *   SUSPECT -> OPENING                      the node is sent another HELLO
+ *   any state -> CLOSED */
 typedef enum {
-  PEER_CLOSED,  /* no process */
-  PEER_OPENING, /* started, not yet answered HELLO */
-  PEER_KNOWN,   /* answered; holds nothing that counts yet */
-  PEER_JOINING, /* catching up: gets every new write, counts for nothing */
-  PEER_TRUSTED, /* in-sync node and has everything that the in-sync set promises */
-  PEER_SUSPECT, /* silent for too long; its process may live */
+  PEER_CLOSED,  /* The node is not running. */
+  PEER_OPENING, /* The node was sent a HELLO and has not answered it yet. */
+  PEER_KNOWN,   /* The node has answered HELLO, but its data is not relied on yet. */
+  /* The node is catching up. It receives every new write but counts towards no write quorum. */
+  PEER_JOINING,
+  PEER_TRUSTED, /* The node is in sync and has every acknowledged version that belongs on it. */
+  PEER_SUSPECT, /* The node was silent or slow for too long. It may still be running. */
 } QfsPeerState;
 
 typedef struct {
   guint index;
   QfsPeerState state;
   guint64 incarnation;
-  guint64 process; /* incarnation of the running process; 0: none */
+  /* Incarnation with which the running node was started, or 0 if it is not running. */
+  guint64 process;
   gint64 opening_since_us;
-  gboolean wanted;  /* to be up: the operator did not close it */
-  gboolean crashed; /* closed by QFS_NODE_CRASH */
-  gboolean evicted; /* given up by command, until it is in sync again */
-  char *quarantine; /* why what lies beside its replica was quarantined; NULL: nothing does */
-  guint64 quarantine_process; /* whose news of that were counted */
-  char *quarantine_wanted;    /* its replica is to be quarantined for this reason, not emptied */
-  guint unreachable_rows;     /* bad ones that were not there by the name they tell */
-  guint bad_rows;             /* found since it was started */
-  gint64 catchup_at_us;       /* its catch-up met a bad row: again not before */
-  gboolean rebuild;           /* what it holds is not to be believed: wipe before joining */
-  gboolean filled;            /* ... which was done, and what it holds since then may stay */
-  gboolean damaged;           /* to be wiped whatever the view says */
-  gboolean restored;          /* the rebuild makes good for what was there and could not be used */
-  gboolean retired;           /* no longer part of the store: its replica is being removed */
-  char *reason;               /* why it failed; NULL: it did not */
-  gint64 retry_at_us;         /* failed: try to open again then */
+  /* TRUE if the node should be running, that is, the operator has not taken it down. */
+  gboolean wanted;
+  gboolean crashed; /* TRUE if the node was closed by the QFS_NODE_CRASH command. */
+  gboolean evicted; /* TRUE from the node's eviction until it is in sync again. */
+  /* Reason why an earlier replica of the node is in quarantine, or NULL if there is none. */
+  char *quarantine;
+  /* Value of `process` when a quarantine was last counted, so that each is counted only once. */
+  guint64 quarantine_process;
+  /* If not NULL, the rebuild quarantines the replica for this reason instead of emptying it. */
+  char *quarantine_wanted;
+  /* Number of corrupt rows that could not be found under the identifier that they contain. */
+  guint unreachable_rows;
+  guint bad_rows;       /* Number of corrupt rows found since the node was started. */
+  gint64 catchup_at_us; /* Earliest time at which to retry a catch-up that hit a corrupt row. */
+  /* TRUE if the node's data cannot be trusted, so that it must be wiped before it joins. */
+  gboolean rebuild;
+  /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be
+   * kept. */
+  gboolean filled;
+  /* TRUE if the replica is corrupt and must be wiped regardless of what the view says. */
+  gboolean damaged;
+  gboolean restored;  /* TRUE if the rebuild replaces a replica that existed but was unusable. */
+  gboolean retired;   /* TRUE if the node has left the store and its replica is being deleted. */
+  char *reason;       /* Reason why the node failed, or NULL if it has not failed. */
+  gint64 retry_at_us; /* Time at which a failed or suspected node is tried again. */
   guint retries;
-  QfsNodeMeta meta; /* as of HELLO */
+  QfsNodeMeta meta; /* The node's metadata from its reply to HELLO. */
   QfsReplicaStats stats;
-  gint64 silent_since_us; /* latest sign of life while requests are unanswered, else 0 */
-  gint64 alive_us;        /* latest sign of life */
+  /* While requests are unanswered, the time since which the node has not responded. Otherwise 0. */
+  gint64 silent_since_us;
+  gint64 alive_us; /* Latest time at which the node is known to have been alive. */
   guint64 outstanding;
-  GQueue rpcs;                /* QfsRpc not answered, oldest first */
-  gint64 rpc_us;              /* usual time from a request to its answer */
-  gint64 late_us, late_at_us; /* the longest one lately, as of then: liveness.c */
-  gint64 read_us, read_at_us; /* usual time of a direct read, as of then: hedged_reads.c */
-  gint64 unread_since_us;  /* first direct read since the latest one that was answered; 0: none */
-  gint64 greeted_us;       /* OPENING: greeted anew at; 0: its process was started */
-  guint suspicions;        /* SUSPECT so many times in a row: asked less and less often */
-  gint64 trusted_since_us; /* 0: it never was */
-  GHashTable *missed;      /* hashes of keys: lag.c; NULL: none */
-  gboolean is_slow; /* given up because of its disk, and not TRUSTED since; its process is there */
-  QfsCatchup *catchup; /* JOINING */
-  gboolean stopping;   /* node_stop asked for, not yet gone */
+  GQueue rpcs;   /* Unanswered requests (QfsRpc), oldest first. */
+  gint64 rpc_us; /* Moving average of the time that the node takes to answer a request. */
+  /* The node's worst recent response time, and when that value was updated (liveness.c). */
+  gint64 late_us, late_at_us;
+  /* Typical duration of a direct read of the node, and when that value was updated
+   * (hedged_reads.c). */
+  gint64 read_us, read_at_us;
+  /* Time of the first direct read issued since the node last answered one, or 0 if there is
+   * none. */
+  gint64 unread_since_us;
+  /* Time at which a suspected node was sent another HELLO, or 0 if the node was freshly started. */
+  gint64 greeted_us;
+  /* Number of consecutive times that the node was suspected. The pause before a retry grows with
+   * it. */
+  guint suspicions;
+  gint64 trusted_since_us; /* Time at which the node last became in sync, or 0 if it never was. */
+  /* Set of the hashes of keys whose writes the node has missed (lag.c), or NULL. */
+  GHashTable *missed;
+  /* TRUE if the node is reachable but was suspected because of its slow disk, and has not been
+   * in sync since. */
+  gboolean is_slow;
+  QfsCatchup *catchup; /* State of the catch-up while the node is in PEER_JOINING. */
+  gboolean stopping;   /* TRUE if the node was asked to stop and has not closed yet. */
 } QfsPeer;
 
-/* Marks the peer for rebuilding if its file does not belong to the view. */
+/* Marks the node for a rebuild if its replica is not usable under the current view. */
 void qfs_peer_judge(QfsCoordinator *c, QfsPeer *peer);
+/* Starts a closed node with a new incarnation and sends it a HELLO. */
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer);
+/* Sends a running node another HELLO with a new incarnation. Its unanswered requests end with
+ * NULL replies. */
 void qfs_peer_greet(QfsCoordinator *c, QfsPeer *peer);
+/* Moves a node that has become unavailable to `state`, stops its catch-up and ends its
+ * unanswered requests. */
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
+/* Closes a node that has failed for `reason` and schedules a restart with exponential backoff.
+ * If `rebuild` is TRUE, its replica is quarantined and rebuilt. */
 void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild);
-/* Takes over what the reply says of a replica that was quarantined. */
+/* Records what a reply says about a quarantined replica of the node. */
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* Every reply passes here: QFS_IO means that the node failed. FALSE: the reply is of no use. After
- * QFS_NO_SPACE the node is there, and the caller asks again or does without. */
+/* Returns TRUE if the reply reports success, and otherwise handles its error. QFS_IO fails the
+ * node, or starts a repair if only one row is corrupt. After QFS_NO_SPACE the node stays up, and
+ * the caller must retry or do without it. */
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* The same for who waits for this very node and asks only once: without space for it the node has
- * failed, too. `reply` may be NULL. */
+/* Like qfs_peer_reply_ok, for a caller that needs this particular node and does not retry.
+ * QFS_NO_SPACE therefore also fails the node. Returns FALSE if `reply` is NULL. */
 gboolean qfs_peer_has_done(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
-/* Nodes that lately had no space for their marks, or to remove something, fail if the others can do
- * without them. */
+/* Fails the nodes that recently had no disk space even for metadata or a removal, provided that
+ * the other nodes can do without them. */
 void qfs_peers_leave_full(QfsCoordinator *c);
 
-/* ---- requests to nodes: rpc.c ---- */
+/* ---- Requests to nodes (rpc.c) ---- */
 
-/* `reply` NULL: the node is gone or was greeted anew; the outcome is unknown. */
+/* Receives the reply to a request, which is freed afterwards. `reply` is NULL if the node was
+ * lost or got a new incarnation first. The outcome of the request is then unknown. */
 typedef void (*QfsRpcDone)(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 typedef struct {
@@ -87,56 +132,78 @@ typedef struct {
   guint node;
   gint64 sent_us, first_us;
   guint tries;
-  QfsMessage *message; /* kept for repetition */
+  /* Copy of the request for resending, or NULL if links do not lose messages. */
+  QfsMessage *message;
   QfsRpcDone done;
   gpointer data;
-  GList link; /* in its peer's rpcs */
+  GList link; /* Link in the node's queue of unanswered requests (QfsPeer.rpcs). */
 } QfsRpc;
 
-/* Takes `message` over; sets epoch, incarnation and cookie. */
+/* Sends a request to the node and sets its epoch, incarnation and cookie. Takes ownership of
+ * `message`. `done` receives the reply, and may be NULL if no reply is wanted. */
 void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcDone done,
                   gpointer data);
+/* Passes a reply to the callback of its request, unless it is a duplicate or outdated. Frees
+ * `reply`. */
 void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply);
-void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer); /* ends its requests with NULL replies */
-/* Nobody waits for the answers any more: these requests are not repeated under epochs to come. The
- * keys that they bring may have been deleted, and forgotten, by then. */
+/* Ends all unanswered requests to the node by calling their callbacks with NULL replies. */
+void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer);
+/* Prevents the node's unanswered requests with the callback `done` from being resent under a
+ * later epoch. Call this when their replies are no longer needed. By a later epoch, the keys
+ * that they write may have been deleted and their tombstones collected. */
 void qfs_rpc_leave_in_epoch(const QfsPeer *peer, QfsRpcDone done);
-void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message); /* sends what has no answer of its own */
+/* Sends a message without tracking a reply. Takes ownership of `message`. */
+void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message);
+/* Pings idle nodes, resends unanswered requests on lossy links, and retries failed and suspected
+ * nodes. */
 void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us);
-/* the request that waits longest; 0: none does */
+/* Returns the age in microseconds of the node's oldest unanswered request, or 0 if there is
+ * none. */
 gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us);
 
-/* ---- who is away, and who only waits for its disk: liveness.c ---- */
+/* ---- Detection of silent and slow nodes (liveness.c) ---- */
 
+/* Sends heartbeats, suspects silent and slow nodes, and pauses request deadlines where
+ * appropriate. */
 void qfs_liveness_tick(QfsCoordinator *c, gint64 now_us);
+/* Records a node's reply to a heartbeat. The caller keeps ownership of `reply`. */
 void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply);
+/* Records that the node has answered a request after took_us microseconds. */
 void qfs_peer_answered(QfsPeer *peer, gint64 took_us, gint64 now_us);
+/* Returns the node's worst recent response time in microseconds. The value decays over time. */
 gint64 qfs_peer_late_us(const QfsPeer *peer, gint64 now_us);
-/* What takes so long is of no use: enough others are several times quicker. */
+/* Returns TRUE if the store can do without a node that takes took_us to respond, because enough
+ * other nodes are several times faster. */
 gboolean qfs_peer_is_left_behind(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us);
-/* Trusted nodes that have given no sign of life for long but can't be given up: nobody should wait
- * for them. */
+/* Returns the in-sync nodes that have been silent for a long time but could not be removed from
+ * the in-sync set. Requests should not wait for them. */
 QfsNodeSet qfs_peers_silent(const QfsCoordinator *c);
-/* the same for direct reads, which can go elsewhere: earlier */
+/* Like qfs_peers_silent, but with a shorter time limit. Used for direct reads, which can go to
+ * another replica. */
 QfsNodeSet qfs_peers_mute(const QfsCoordinator *c);
-/* Would these nodes do without the others? */
+/* Returns TRUE if `nodes` include a responding majority and enough in-sync nodes for a valid
+ * view. */
 gboolean qfs_peers_suffice(const QfsCoordinator *c, QfsNodeSet nodes);
-/* Those of `silent`, which is qfs_peers_silent, that the others can't do without: what needs them
- * fails. */
+/* Returns `silent`, the result of qfs_peers_silent, if the other nodes cannot do without these
+ * nodes. Otherwise returns 0. Requests that need the returned nodes fail. */
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent);
-gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing); /* the rest is no majority */
-/* There is no quorum, and would be with nodes that are present and out of the in-sync set because
- * of their disks: what needs one waits. */
+/* Returns TRUE if nodes are missing and the remaining nodes are not a majority. */
+gboolean qfs_is_cut_off(const QfsCoordinator *c, QfsNodeSet missing);
+/* Returns TRUE if there is no quorum, but there would be one with the reachable nodes that were
+ * suspected for slow disks. Requests that need a quorum then wait instead of failing. */
 gboolean qfs_waits_for_outsiders(const QfsCoordinator *c);
-/* Is what can't be done now possible soon? A new view is being decided, or one is waited for as
- * above. */
+/* Returns TRUE if requests that cannot proceed now should wait, because a recovery or view
+ * change is in progress or slow nodes are expected to restore the quorum. */
 gboolean qfs_is_held_up(const QfsCoordinator *c);
-/* TRUE: it is; `again` is called when it is not any more, and every now and then. */
+/* If qfs_is_held_up is TRUE, queues `again` and returns TRUE. The callback is called once, when
+ * the condition ends or after a short interval. */
 gboolean qfs_wait_while_held_up(QfsCoordinator *c, QfsResume again, gpointer data);
-void qfs_held_up_look(QfsCoordinator *c); /* after each event, while somebody waits */
+/* Resumes the callbacks of qfs_wait_while_held_up if they are due. Called after each event while
+ * any are queued. */
+void qfs_held_up_look(QfsCoordinator *c);
 
-/* A background run may end before its replies come. So its requests carry a ticket with its id as
- * their `data`, and no pointer to it. */
+/* Allocates a ticket that holds the id of a background job. A job may end before its replies
+ * arrive, so its requests carry a ticket as their `data` instead of a pointer to the job. */
 static inline gpointer qfs_ticket_new(guint64 id) {
   return g_memdup2(&id, sizeof id);
 }

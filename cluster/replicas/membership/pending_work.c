@@ -1,5 +1,8 @@
-/* pending_work.c - what is left to do under the current view: writes to settle, nodes to catch up,
- * a size to reach, strays to remove. Rooms above do that work; several others wait for it. */
+/* pending_work.c - reports which work remains under the current view.
+ *
+ * The work consists of making writes durable, catching up nodes, resizing and removing stray
+ * rows. Higher modules do it, and several other modules wait for it.
+ */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -10,7 +13,8 @@ gboolean qfs_is_settled(const QfsCoordinator *c) {
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
   guint64 from = 0;
   if (peer->filled)
-    from = peer->meta.settled; /* as it was told when it had no extras */
+    /* The node received this durable mark at a time when it had no divergent rows. */
+    from = peer->meta.settled;
   else if (!peer->rebuild)
     from = qfs_set_has(c->view.in_sync, peer->index) || BROKEN(catchup_from_settled)
                ? c->settled

@@ -1,23 +1,24 @@
-/* rpc.c - requests to nodes: pairing of replies, repetition on lossy links. */
+/* rpc.c - sends requests to nodes, matches replies to them, and resends them on lossy links. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 #define REPEAT_FIRST_US (20 * 1000)
-#define REPEAT_FACTOR 4 /* of what is usual at the node */
+/* A request is first resent after this multiple of the node's typical response time. */
+#define REPEAT_FACTOR 4
 #define REPEAT_MAX_US (200 * 1000)
-#define REPEAT_LOOK_US (5 * 1000) /* not more often than this */
+#define REPEAT_LOOK_US (5 * 1000) /* Minimum interval between scans for requests to resend. */
 
 static void rpc_free(QfsRpc *rpc) {
   qfs_message_free(rpc->message);
   g_slice_free(QfsRpc, rpc);
 }
 
-/* How often unanswered requests are looked at. */
+/* Returns the interval at which unanswered requests are checked. */
 static gint64 tick_us(const QfsCoordinator *c) {
   return (gint64)c->config.timeout_ms * 100;
 }
 
-/* How long to wait for an answer before the request is repeated. */
+/* Returns how long to wait for a reply before the request is resent. */
 static gint64 repeat_pause_us(const QfsPeer *peer, const QfsRpc *rpc) {
   gint64 first = MAX(REPEAT_FIRST_US, REPEAT_FACTOR * peer->rpc_us);
   return MIN(first << MIN(rpc->tries - 1, 6), MAX(first, REPEAT_MAX_US));
@@ -41,8 +42,8 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   message->node = peer->index;
   message->incarnation = peer->incarnation;
   message->is_overdue = message->is_overdue || peer->state != PEER_TRUSTED;
-  /* The newest epoch ever proposed: a node that promised it must not refuse what is sent beside
-   * it. */
+  /* Use the newest epoch ever proposed, so that a node that has promised it does not refuse
+   * requests sent during the view change. */
   message->epoch = message->of_epoch ? c->view.epoch : c->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);
@@ -64,7 +65,8 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   qfs_rpc_post(c, message);
 }
 
-/* The time of requests that were sent once: of the others it is not known which was answered. */
+/* Updates the node's typical response time. Only requests that were sent once enter the average,
+ * because it is unknown which copy of a resent request was answered. */
 static void note_time(QfsCoordinator *c, QfsPeer *peer, const QfsRpc *rpc, gint64 now_us) {
   if (rpc->tries == 1)
     peer->rpc_us += (now_us - rpc->first_us - peer->rpc_us) / 8;
@@ -84,7 +86,7 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
   }
   QfsRpc *rpc = g_hash_table_lookup(c->rpc.by_cookie, &reply->cookie);
   if (rpc == NULL || reply->incarnation != peer->incarnation || rpc->node != reply->node) {
-    qfs_message_free(reply); /* a repeated or outdated answer */
+    qfs_message_free(reply); /* The reply is a duplicate or is outdated. */
     return;
   }
   g_hash_table_steal(c->rpc.by_cookie, &rpc->cookie);
@@ -103,7 +105,7 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
 }
 
 void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer) {
-  GQueue dropped = peer->rpcs; /* in the order in which they were made */
+  GQueue dropped = peer->rpcs; /* The requests are ended in the order in which they were sent. */
   for (GList *link = dropped.head; link != NULL; link = link->next)
     g_hash_table_steal(c->rpc.by_cookie, &((QfsRpc *)link->data)->cookie);
   g_queue_init(&peer->rpcs);
@@ -139,7 +141,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
         rpc->sent_us = now_us;
         rpc->tries++;
         if (!rpc->message->of_epoch || (BROKEN(epoch_follows_repeats) && rpc->tries > 0))
-          /* still this coordinator's */
+          /* The request still comes from this coordinator, so it may use the newest epoch. */
           rpc->message->epoch = MAX(rpc->message->epoch, c->epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));
       }
@@ -161,7 +163,8 @@ gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us) {
   return rpc != NULL ? now_us - rpc->first_us : 0;
 }
 
-/* A node that fails while nothing is asked of it must be noticed before the next one does. */
+/* Pings the nodes that have no outstanding requests. The failure of an idle node must be noticed
+ * before another node fails too. */
 static void ping_idle(QfsCoordinator *c, gint64 now_us) {
   if (now_us < c->rpc.ping_at_us) {
     qfs_wake_at(c, c->rpc.ping_at_us);

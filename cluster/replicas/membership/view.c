@@ -1,15 +1,18 @@
-/* view.c - epochs: who is in sync, remembered by a majority before it counts.
+/* view.c - changes the view, which takes effect only after a majority has stored it.
  *
- * A proposal carries a new epoch with a new in-sync set, in two rounds as in Paxos (Lamport, "Paxos
- * Made Simple", 2001): first a majority promises the epoch, durably; only then is the view itself
- * sent. While that is under way nothing is acknowledged and nothing new is sent; when a majority of
- * all nodes and every in-sync node have it on stable storage it becomes the view, and what is in
- * flight is looked at again under the new in-sync set. Without the promises the view of a
- * coordinator that died could stand at one node under the same epoch as the one that the next
- * coordinator, which did not see that node, made for itself; and so could sequence numbers. The
- * in-sync set never shrinks so far that some key's base holders are all outside: then the old view
- * stays, writes are refused, and gets go on at the trusted nodes; unless all who are missing were
- * evicted.
+ * A proposal carries a new epoch and a new in-sync set. It takes two rounds, as in Paxos
+ * (Lamport, "Paxos Made Simple", 2001). First a majority promises the epoch durably, and only
+ * then is the view sent. Meanwhile no write is sent or acknowledged. The proposal becomes the
+ * view when a majority of all nodes and every in-sync node have it on stable storage. The writes
+ * in flight are then re-examined under the new in-sync set.
+ *
+ * The promises make epochs unique. Without them, a crashed coordinator could leave its view on
+ * one node, and the next coordinator, not seeing that node, could reuse the same epoch and
+ * sequence numbers.
+ *
+ * The in-sync set never shrinks so far that it excludes all replicas that some key has in the
+ * base set, unless all missing nodes were evicted. Instead the old view stays, writes are
+ * refused, and the remaining in-sync nodes continue to serve reads.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -35,8 +38,8 @@ gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
          (view->former_nodes == 0 || is_majority_of(view->former_nodes, nodes));
 }
 
-/* A view that is known to be durable needs the former nodes no more: whoever finds an older one
- * will not get by without a node that knows this one. */
+/* Once a view is known to be durable, a majority of the previous node count is no longer needed.
+ * A start that finds an older view cannot reach a majority without a node that knows this one. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
   return c->view_proven ? is_majority_of(c->view.nodes, nodes)
                         : qfs_view_is_majority(&c->view, nodes);
@@ -104,7 +107,8 @@ const char *qfs_view_objection(const QfsView *view, const QfsNodeMeta *meta, gui
     *out_is_damage = TRUE;
     return "it is an older copy (smaller generation)";
   }
-  /* By its own account, too: a view that it never got promised nothing about its marks. */
+  /* A node must have the current durable mark only if its own stored view also lists it as in
+   * sync. A view that the node never received implies nothing about its mark. */
   gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
   gboolean named = qfs_set_has(view->in_sync, meta->node);
   if (!named && view->left_mark[i] == QFS_MARK_EVICTED)
@@ -123,9 +127,9 @@ gboolean qfs_can_write(const QfsCoordinator *c) {
   return c->serving && c->view_stable && c->quorum && c->recovery == NULL;
 }
 
-/* May versions that these holders acknowledged under `set` be hidden from everybody who was seen?
- * Any write quorum of them may have been the ones that had it. What only evicted nodes had is lost,
- * not hidden. */
+/* Returns TRUE if a version acknowledged under `set` may exist only on replicas that recovery
+ * has not read (those not in `seen`). Any write quorum of the replicas may have acknowledged it.
+ * A version that only evicted nodes had counts as lost and is not waited for. */
 static gboolean hides_from(const QfsViewSet *set, QfsNodeSet holders, QfsNodeSet seen,
                            QfsNodeSet given_up) {
   QfsNodeSet missing = holders & ~seen;
@@ -211,7 +215,8 @@ static void note_phase(QfsCoordinator *c) {
   if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
     return;
   if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
-    /* too many changes to remember: no claims until the in-sync set is whole again */
+    /* There are too many in-sync sets to remember. The history stays unknown until the in-sync
+     * set equals the base set again. */
     c->phase.is_known = FALSE;
     return;
   }
@@ -228,13 +233,13 @@ void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after) {
   c->phase.found_after = found_after;
 }
 
-/* ---- proposals ---- */
+/* ---- Proposals ---- */
 
 static gboolean has_other_layout(const QfsView *a, const QfsView *b) {
   return a->nodes != b->nodes || a->replicas != b->replicas;
 }
 
-/* Nodes that the view brought are nobody yet, whatever is in their files. */
+/* Marks the nodes that the new view adds for a rebuild, whatever their files contain. */
 static void admit(QfsCoordinator *c, guint first) {
   for (guint i = first; i <= MIN(qfs_view_nodes(c), c->n_peers); i++) {
     c->peer[i].rebuild = TRUE;
@@ -245,8 +250,8 @@ static void admit(QfsCoordinator *c, guint first) {
 static void proposal_done(QfsCoordinator *c) {
   QfsView old = c->view;
   gboolean layout = has_other_layout(&c->view, &c->proposal.view);
-  /* Others took over from nodes that are away: who is catching up must hold keys that it never had,
-   * and looked only for what it missed. */
+  /* Keys have moved to other nodes. A node that is catching up has looked only for the writes
+   * that it missed, but must now also store keys that it never had. */
   if ((c->view.base & ~c->proposal.view.base) != 0 || layout)
     QFS_ANNOUNCE(keys_reassigned, c);
   if (layout)
@@ -254,7 +259,8 @@ static void proposal_done(QfsCoordinator *c) {
   c->view = c->proposal.view;
   c->view_known = c->view_proven = TRUE;
   c->view_stable = TRUE;
-  c->settle.at_proposal = c->settled; /* it stood still since then */
+  /* The durable mark has not moved since the view was proposed. */
+  c->settle.at_proposal = c->settled;
   c->tombstone_gc.wants_epoch = c->strays.are_expected = FALSE;
   c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
   c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
@@ -263,16 +269,20 @@ static void proposal_done(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store has %u nodes and %u replicas", qfs_view_nodes(c),
             qfs_replicas(c));
   }
-  for (guint i = 1; i <= c->n_peers; i++) /* of a recovery: at its end */
+  /* Promote the nodes that have caught up. During a recovery, this happens when the recovery
+   * ends. */
+  for (guint i = 1; i <= c->n_peers; i++)
     if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) &&
         c->peer[i].state == PEER_JOINING) {
       c->peer[i].evicted = FALSE;
-      /* not before: a view without it may come first */
+      /* These flags are cleared only now, because a view without this node could have come
+       * first. */
       c->peer[i].rebuild = c->peer[i].filled = FALSE;
       c->peer[i].state = PEER_TRUSTED;
       qfs_missed_forget(&c->peer[i]);
       c->peer[i].is_slow = FALSE;
-      /* only opening well does not mean that it is well: its disk may be full */
+      /* The backoff is reset only now. A node can open successfully and still fail, for example
+       * on a full disk. */
       c->peer[i].retries = 0;
       c->peer[i].trusted_since_us = c->env->now_us(c->env);
       c->seen |= QFS_NODE_BIT(i);
@@ -294,7 +304,7 @@ static void proposal_done(QfsCoordinator *c) {
   QFS_ANNOUNCE(writes_may_go_on, c);
 }
 
-/* Of the nodes of the view in force and of those of the proposal. */
+/* Returns TRUE if `nodes` are a majority under both the current view and the proposed view. */
 static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
   return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal.view, nodes);
 }
@@ -310,7 +320,7 @@ static void proposal_check(QfsCoordinator *c) {
   proposal_done(c);
 }
 
-/* Frees `data`. FALSE: the reply is of no use, or of an earlier proposal. */
+/* Returns TRUE if the reply reports success and belongs to the current proposal. Frees `data`. */
 static gboolean of_proposal(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
   return qfs_peer_has_done(c, peer, reply) && *id == c->proposal.id;
@@ -352,15 +362,16 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
 }
 
-/* By a majority and by all in-sync nodes. */
+/* Returns TRUE if a majority and all proposed in-sync nodes have promised the proposed epoch. */
 static gboolean is_promised(const QfsCoordinator *c) {
   return has_proposal_majority(c, c->proposal.promised) &&
          (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
 }
 
-/* What the files of those show who have promised this epoch, before anybody is told of it: whoever
- * finds the view knows that a file with less is an older copy. A replica that was opened counts by
- * a new view only, so a copy of it from before is known as one from then on. */
+/* Records in the proposed view, before it is sent, the new generation of each node that has
+ * promised the epoch. A later start then recognizes a replica with a lower generation as an old
+ * copy. Every replica that is opened joins through a new view, so any copy made before that is
+ * detected. */
 static void remember_generations(QfsCoordinator *c) {
   for (QfsNodeSet rest = c->proposal.promised & c->proposal.believed; rest != 0; rest &= rest - 1) {
     guint i = (guint)__builtin_ctzll(rest);
@@ -385,26 +396,29 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   }
 }
 
-/* A node's generation is the last epoch that it promised: it only grows, so what a majority
- * remembers is a lower bound, and a file that shows less is an older copy. */
+/* Records each node's generation in `view`, and marks evicted and unusable nodes. A generation
+ * is the last epoch that the node promised. It only grows, so the value in the view is a lower
+ * bound, and a replica with a lower one is an old copy. */
 static void set_generations(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet alive = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->evicted)
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
-    /* also while it is closed: the damage must not be forgotten by a restart */
+    /* Mark the node even while it is closed, so that a restart does not forget the damage. */
     else if (peer->rebuild)
       view->left_mark[i - 1] =
           peer->filled && i <= view->nodes ? QFS_MARK_FILLING(peer->meta.wiped) : QFS_MARK_UNUSABLE;
     if (qfs_set_has(alive, i))
       view->generation[i - 1] = peer->meta.generation;
-    else /* what it stored last before it went, or in a life before this one */
+    /* For an unavailable node, keep the last generation known from this run or an earlier one. */
+    else
       view->generation[i - 1] = MAX(view->generation[i - 1], peer->meta.generation);
   }
 }
 
-/* What is said of the nodes that are not in the in-sync set. */
+/* Records in `view` the state of each node outside the in-sync set, which determines where its
+ * catch-up starts. */
 static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     if (qfs_set_has(c->view.in_sync & ~view->in_sync, i))
@@ -413,9 +427,11 @@ static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
   for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
     guint64 *mark = &view->left_mark[i - 1];
-    if (qfs_set_has(view->in_sync, i)) /* whatever was said of it before, now it is whole */
+    /* A node in the in-sync set has all its data, whatever an earlier view recorded. */
+    if (qfs_set_has(view->in_sync, i))
       *mark = c->settled;
-    else if (i > c->view.nodes && i <= view->nodes) /* it is new */
+    /* This view adds the node, so it has no usable data yet. */
+    else if (i > c->view.nodes && i <= view->nodes)
       *mark = QFS_MARK_UNUSABLE;
     else if (moved && (*mark & QFS_MARK_FILLING(0)) == 0)
       *mark |= QFS_MARK_INCOMPLETE;
@@ -433,14 +449,14 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
   gboolean whole = view->in_sync == qfs_set_all(view->nodes);
   if (has_other_layout(view, &c->view) || c->strays.are_expected ||
       was_filled(c, view->in_sync & ~c->view.in_sync))
-    /* rows may have come to, or be left at, nodes that are not to own them */
+    /* Rows may have been copied to, or left on, nodes that are not their replicas. */
     view->no_strays_up_to = 0;
   else if (qfs_strays_are_removed(c) && whole)
     view->no_strays_up_to = QFS_NO_STRAYS;
   else if (view->no_strays_up_to == QFS_NO_STRAYS && !whole)
-    view->no_strays_up_to = c->settled; /* others stand in from here on */
-  /* A copy of a file from before its rows were removed has them again; what it was then, its own
-   * view tells. */
+    view->no_strays_up_to = c->settled; /* Writes above this mark may go to stand-in nodes. */
+  /* A joining node may have been restored from a copy made before its stray rows were removed.
+   * The view stored in that replica says which strays it can have. */
   for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0;
        rest &= rest - 1) {
     const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
@@ -449,7 +465,7 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
   }
 }
 
-/* Sets under which everything is settled. */
+/* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
   if ((c->blocked || c->recovery != NULL || !c->view_proven) && !BROKEN(unsettled_sets_forgotten))
     return;
@@ -462,7 +478,8 @@ static void drop_sets(QfsCoordinator *c, QfsView *view) {
   qfs_partial_starts_settled(c, view);
 }
 
-/* Who is above N and holds nothing that is not settled will not be asked again. */
+/* Marks as unusable each node numbered above the new node count that can have no non-durable
+ * write. Recovery never needs such a node again. */
 static void dismiss(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet sets = view->in_sync | view->base;
   for (guint i = 0; i < view->n_unsettled; i++)
@@ -498,7 +515,9 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
 
   if (c->first_epoch == 0)
     c->first_epoch = view->epoch;
-  c->settle.is_running = FALSE; /* the settled mark stands still while the in-sync set changes */
+  /* Abandon the sync round, because the durable mark must not move while the in-sync set
+   * changes. */
+  c->settle.is_running = FALSE;
   c->view_stable = FALSE;
   c->proposal.id = view->epoch;
   c->proposal.acked = 0;
@@ -512,7 +531,8 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->id = view->epoch;
-    /* or an older copy would look like the newest, should the view not come through */
+    /* Do not raise the generation of a replica that must be rebuilt. If the proposal then
+     * failed, an old copy would look current. */
     message->force = !peer->rebuild;
     if (message->force)
       c->proposal.believed |= QFS_NODE_BIT(peer->index);
@@ -520,7 +540,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   }
 }
 
-/* Nodes that have caught up and wait to be members. */
+/* Returns the nodes that have caught up and are waiting to join the in-sync set. */
 static QfsNodeSet ready_nodes(QfsCoordinator *c) {
   QfsNodeSet ready = 0;
   for (guint i = 1; i <= c->n_peers; i++)
@@ -529,7 +549,7 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
   return ready;
 }
 
-/* The in-sync set is as it should be: is there another reason for a new view? */
+/* Returns TRUE if a new view is needed although the in-sync set is unchanged. */
 static gboolean has_news(QfsCoordinator *c) {
   gboolean fold = (c->view.n_unsettled > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
                   (qfs_is_settled(c) || c->settled >= c->set_after);
@@ -545,7 +565,8 @@ static gboolean has_news(QfsCoordinator *c) {
          qfs_resize_introduces(c);
 }
 
-/* Another N or K, or a base that shrinks to the in-sync set. */
+/* Proposes a view that changes the number of nodes or replicas, or shrinks the base set to the
+ * in-sync set, if such a view is due. Returns TRUE if it made a proposal. */
 static gboolean propose_layout(QfsCoordinator *c) {
   QfsMoveTarget target;
   if (c->closing)
@@ -562,8 +583,8 @@ static gboolean propose_layout(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* The view that recovery waits for can't come through: nodes that it was sent to are gone, or
- * promised a newer one. */
+/* Proposes the view that recovery waits for again if the current proposal cannot succeed,
+ * because its recipients are gone or have promised a newer epoch. */
 static void propose_for_recovery(QfsCoordinator *c) {
   QfsNodeSet alive = qfs_peers_alive(c), hopeful = (c->proposal.sent & alive) | c->proposal.acked;
   if (c->view_stable || !has_proposal_majority(c, alive) ||
@@ -597,17 +618,17 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum: writes are possible");
   if (!c->quorum) {
     if (!c->view_stable && !is_hopeful(c, alive)) {
-      /* The proposal can't come through: go back to the view that is known to be durable, in which
-       * those whose return would make the quorum catch up. Nodes that promised the newer epoch will
-       * be proposed a newer one. */
+      /* The proposal cannot succeed. Return to the last durable view, under which returning
+       * nodes can catch up and restore the quorum. Some nodes have promised the abandoned epoch,
+       * so a still newer one must be proposed later. */
       c->proposal.id = 0;
       c->view_stable = TRUE;
       c->view_stale = TRUE;
     }
     return;
   }
-  /* A member that returned before the in-sync set could do without it becomes trusted by a view,
-   * too. */
+  /* A node that returned before it was removed from the in-sync set also needs a new view to be
+   * trusted again. */
   if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
       qfs_evictions_are_remembered(c)) {
     if (propose_layout(c) || !has_news(c))
@@ -616,7 +637,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
              (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
                                                    (c->proposal.view.in_sync & ~want) == 0)) &&
              is_hopeful(c, alive)) {
-    return; /* on its way */
+    return; /* A suitable proposal is already in progress. */
   }
   c->view_stale = FALSE;
   qfs_view_propose(c, want, BROKEN(base_forgotten) ? want : c->view.base | want);

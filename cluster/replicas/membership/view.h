@@ -1,5 +1,16 @@
-/* view.h - epochs, the in-sync set and who holds what; what is settled: view.c, partial_starts.c,
- * pending_work.c, cluster/replicas/replication/sync.c, cluster/replicas/replication/idle.c. */
+/* view.h - views, the placement of keys under them, sync rounds and the idle marker.
+ *
+ * A view consists of an epoch, the in-sync set, the number of nodes (N) and the number of
+ * replicas per key (K). The base set is the set of nodes among which all keys were last placed
+ * completely. The view also lists the in-sync sets under which writes may not be durable yet, so
+ * that recovery knows which nodes it must read.
+ *
+ * A view takes effect only when a majority of the nodes and all its in-sync nodes have it on
+ * stable storage. Epochs only grow. The durable mark does not move during a view change.
+ *
+ * All functions run inside the coordinator's events and never block. A proposal or sync round
+ * that fails is retried, and no error is returned.
+ */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -7,120 +18,170 @@
 
 G_BEGIN_DECLS
 
-/* Looks whether the in-sync set should change and whether quorum is there; starts a proposal if
- * so. */
+/* Updates c->quorum, and proposes a new view if the in-sync set or other contents of the view
+ * should change. */
 void qfs_view_evaluate(QfsCoordinator *c);
+/* Proposes a view with a new epoch and the given in-sync and base sets. It supersedes any
+ * proposal in progress. */
 void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base);
+/* Like qfs_view_propose, but also sets the numbers of nodes and replicas. */
 void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
                              guint replicas);
-/* May the in-sync set shrink to `in_sync` without leaving a key with no holder that is whole? */
+/* Returns TRUE if the in-sync set may shrink to in_sync. Every key must keep a replica with its
+ * complete data, unless all missing nodes were evicted. */
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync);
-/* The mark of who is in the in-sync set. One of the in-sync set may know of settled operations of
- * earlier lives of which this one, started without it, did not: the others have them, by other
- * numbers perhaps. Their marks follow, or by its word they would look like older copies to the next
+/* Returns the highest durable mark known to the coordinator or to any node of in_sync. A new
+ * view gives this mark to all its members. A member may know a higher mark from an earlier run
+ * than a coordinator that started without it. The other members have those writes, perhaps under
+ * other sequence numbers, but with lower marks they would look like old copies at the next
  * start. */
 guint64 qfs_view_settled_by_any(const QfsCoordinator *c, QfsNodeSet in_sync);
-/* Why the node's file does not belong to this view and must be rebuilt; NULL: it does. */
+/* Returns a static string that says why the replica with metadata `meta` must be rebuilt, or
+ * NULL if it is usable under `view`. Sets *out_is_damage to TRUE if the replica is an old copy. */
 const char *qfs_view_objection(const QfsView *view, const QfsNodeMeta *meta, guint64 settled,
                                gboolean *out_is_damage);
-/* It was emptied, and what it holds since then is sound, but not all. */
+/* Returns TRUE if the node is partway through a rebuild. It was wiped, and the data copied since
+ * then is valid but incomplete. */
 gboolean qfs_view_is_filled(const QfsView *view, const QfsNodeMeta *meta);
+/* Recomputes c->blocked, which says whether missing nodes make some keys unavailable, and logs a
+ * change. */
 void qfs_view_update_blocked(QfsCoordinator *c);
-/* All that anybody missed is at the in-sync nodes: what is known of earlier sets does not matter
- * any more. What they were given of that has numbers above `found_after`. */
+/* Restarts the history of in-sync sets (c->phase) after recovery has copied all missed writes to
+ * the in-sync nodes. These copies have sequence numbers above found_after. */
 void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after);
-/* N and K of the view in force, and its nodes. A majority of K replicas acknowledges. */
+/* Returns the number of nodes (N) in the current view. */
 guint qfs_view_nodes(const QfsCoordinator *c);
+/* Returns the number of replicas per key (K) in the current view. */
 guint qfs_replicas(const QfsCoordinator *c);
+/* Returns the set of all nodes of the current view, whether in sync or not. */
 QfsNodeSet qfs_view_all(const QfsCoordinator *c);
+/* Returns how many of a key's `replicas` must store a write before it is acknowledged. */
 static inline guint qfs_write_quorum(guint replicas) {
   return replicas / 2 + 1;
 }
+/* Returns TRUE if `nodes` are a majority of the view's nodes and, if the view changed the node
+ * count, also of the previous nodes. */
 gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes);
-/* Are there enough nodes in `nodes` for a decision on the view? */
+/* Returns TRUE if `nodes` are enough to decide on a successor to the current view. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes);
-/* Who held the key under such a set; and: have so many of them been seen that every write that they
- * may have acknowledged was? */
+/* Returns the replicas that the key with this hash had under the in-sync set `set`. */
 QfsNodeSet qfs_set_holders(const QfsViewSet *set, guint64 hash);
+/* Returns TRUE if `seen` intersects every write quorum of the key under `set`, so that these
+ * nodes know every write of the key that was acknowledged under it. */
 gboolean qfs_set_was_met(const QfsViewSet *set, guint64 hash, QfsNodeSet seen);
+/* Returns the nodes that are in `state`. */
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
-QfsNodeSet qfs_peers_alive(const QfsCoordinator *c); /* answer messages */
-/* answer with files that belong to the view */
+/* Returns the nodes that answer messages, whether in sync or not. */
+QfsNodeSet qfs_peers_alive(const QfsCoordinator *c);
+/* Returns the nodes that answer messages and do not need a rebuild. */
 QfsNodeSet qfs_peers_intact(const QfsCoordinator *c);
+/* Returns TRUE if the store is serving and has a quorum, and no recovery or view change is in
+ * progress. */
 gboolean qfs_can_write(const QfsCoordinator *c);
-QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash); /* in the in-sync set */
-/* an unseen newer version may exist */
+/* Returns the replicas of the key with this hash within the current in-sync set. */
+QfsNodeSet qfs_holders(const QfsCoordinator *c, guint64 hash);
+/* Returns TRUE if the key with this hash is unavailable because missing nodes may have a newer
+ * version of it. */
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash);
-QfsNodeSet qfs_view_hidden(const QfsCoordinator *c); /* nodes that may have such versions */
-/* An unsettled set of the view; of too many to remember any node may have been a member. */
+/* Returns the missing nodes that may have acknowledged versions that recovery has not seen. */
+QfsNodeSet qfs_view_hidden(const QfsCoordinator *c);
+/* Returns entry `i` of the view's list of in-sync sets with non-durable writes. If the list
+ * overflowed, the overflow entry is returned as the set of all nodes. */
 QfsViewSet qfs_view_unsettled(const QfsCoordinator *c, guint i);
-/* May the unsettled set `i` hide versions of the key, or of some key (NULL), from a start that met
- * these nodes? */
+/* Returns TRUE if a start that has read only the nodes in `seen` may have missed a version
+ * acknowledged under entry `i` of the view's list of in-sync sets. `hash` selects one key, and
+ * NULL means any key. Versions that only the evicted nodes in given_up had are ignored. */
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
                             QfsNodeSet given_up);
-/* Any write quorum may have what nobody else has, until everything is settled. */
+/* Records in `view` that any write quorum of nodes may have versions that no other node has. The
+ * entry stays until all writes are durable. */
 void qfs_view_add_all(QfsView *view);
+/* Applies qfs_view_add_all to the coordinator's current view. */
 void qfs_view_suspect_all(QfsCoordinator *c);
 
-/* ---- what starts did without, that could not say so of all keys: partial_starts.c ---- */
+/* ---- Starts that went ahead without some nodes (partial_starts.c) ---- */
 
-/* 0: nothing is known that speaks against operation `seq` on the key; else the number from which on
- * operations are of lives that began without it. */
+/* Checks whether a partial start has discarded operation `seq` on the key with this hash.
+ * Returns the first sequence number of the run that started without the operation, or 0 if there
+ * is no such run. */
 guint64 qfs_partial_start_voids(const QfsCoordinator *c, guint64 seq, guint64 hash);
-/* this life has begun without whom it did not meet */
+/* Records in `view` that this run has started without the nodes that recovery could not read. */
 void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view);
-/* all of before this life is */
+/* Clears the partial starts from `view`, once all writes from before this run are durable. */
 void qfs_partial_starts_settled(const QfsCoordinator *c, QfsView *view);
 
-/* ---- settling: cluster/replicas/replication/sync.c ---- */
+/* ---- Sync rounds (replication/sync.c) ---- */
 
 #define QFS_SETTLE_DELAY_US (300 * 1000)
 #define QFS_CLOSING_DELAY_US 2000
 #define QFS_CEILING_AHEAD_MS 60000
 #define QFS_NUMBERS_AHEAD 65536
 
+/* Schedules a sync round after the usual delay, or at once if many bytes are not yet durable. */
 void qfs_settle_dirty(QfsCoordinator *c);
-/* Without the usual delay: what is not settled makes further work dear. */
+/* Schedules a sync round without the usual delay, unless one is running. Used when non-durable
+ * writes make further work expensive. */
 void qfs_settle_soon(QfsCoordinator *c);
-/* The number of an operation that does nothing. When the settled mark has passed it, it has passed
- * all rows that are there now, also those of earlier lives. */
+/* Issues the sequence number of an empty operation and schedules a sync round. Once the durable
+ * mark has passed this number, it has passed all rows that exist now, including those of earlier
+ * runs. */
 guint64 qfs_settle_position(QfsCoordinator *c);
+/* Starts a sync round now. If one is running or the view does not allow one, schedules it for
+ * later. */
 void qfs_settle_now(QfsCoordinator *c);
+/* Starts the scheduled sync round if it is due. */
 void qfs_settle_tick(QfsCoordinator *c, gint64 now_us);
 
+/* Asks the nodes to store higher limits for timestamps and file numbers. The new limits take
+ * effect when a majority has stored them. */
 void qfs_ceiling_raise(QfsCoordinator *c);
-/* A file's number that was never given before; 0: not before c->raising_ceiling has ended, or not
- * without a majority. */
+/* Returns a file number that was never issued before. Returns 0 if the reserved numbers are used
+ * up, until a majority of the nodes has stored a higher limit. */
 guint64 qfs_next_number(QfsCoordinator *c);
 
-/* ---- what a start needs to know of that, whoever is missing: cluster/replicas/replication/idle.c ---- */
+/* ---- The idle marker, which lets a start do without missing nodes (replication/idle.c) ---- */
 
-/* all is settled, and the in-sync nodes know that */
+/* Returns TRUE if all writes are durable and the in-sync nodes have stored the idle marker. */
 gboolean qfs_is_at_rest(const QfsCoordinator *c);
+/* Returns TRUE if the store may become idle. It may not if one more full disk would leave no
+ * majority that can record the end of the idle state. */
 gboolean qfs_may_rest(const QfsCoordinator *c);
-/* An operation has begun, with the number c->last_seq. */
+/* Notifies the nodes that the store is no longer idle, because operation c->last_seq has
+ * started. With `durable`, the nodes must record that on stable storage. */
 void qfs_rest_end(QfsCoordinator *c, gboolean durable);
-/* Does a majority know that? Before that nothing is acknowledged. `durable`: on stable storage. */
+/* Returns TRUE if a majority knows that the store is no longer idle. No write is acknowledged
+ * before that. With `durable`, the majority must have it on stable storage. */
 gboolean qfs_rest_has_ended(const QfsCoordinator *c, gboolean durable);
-/* those of them who may not know it */
+/* Sends a WAKE message to those of `nodes` that may not know yet that the store is no longer
+ * idle. */
 void qfs_rest_tell_woken(QfsCoordinator *c, QfsNodeSet nodes);
-/* TRUE: now a majority does */
+/* Records whether a reply confirms the end of the idle state. Returns TRUE if this reply
+ * completes a majority. */
 gboolean qfs_rest_note_reply(QfsCoordinator *c, const QfsMessage *reply);
-/* it may come back with less than it knew */
+/* Forgets that a lost node has confirmed the end of the idle state, because the node may return
+ * without that record. */
 void qfs_rest_forget_peer(QfsCoordinator *c, QfsPeer *peer);
-/* TRUE: all is settled, and the round of settling that begins says so: c->rest.rested. */
+/* Enters the idle state if all writes are durable and returns TRUE. The sync round that is
+ * starting must then send the idle marker c->rest.rested. */
 gboolean qfs_rest_begin(QfsCoordinator *c);
-void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta); /* of a node that was opened */
-/* The store was at rest: what the view calls unsettled is settled. */
+/* Merges the idle marker from the metadata of a newly opened node into the coordinator's state. */
+void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta);
+/* During startup, clears the view's list of in-sync sets with non-durable writes if a majority
+ * shows that the store was idle. */
 void qfs_rest_consider_start(QfsCoordinator *c);
 
-/* ---- what is left to do: pending_work.c ---- */
+/* ---- Remaining work (pending_work.c) ---- */
 
+/* Returns TRUE if no write is in flight and all issued writes are durable. */
 gboolean qfs_is_settled(const QfsCoordinator *c);
-/* The number up to which the node, which is not in sync, has only what was acknowledged. */
+/* Returns the sequence number after which the catch-up of an out-of-sync node starts. Up to that
+ * number, the node has only acknowledged writes. */
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer);
+/* Returns TRUE if the requested number of nodes or replicas differs from the current view's. */
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
-gboolean qfs_strays_are_due(const QfsCoordinator *c);     /* to be done or under way */
-gboolean qfs_strays_are_removed(const QfsCoordinator *c); /* the next view may say so */
+/* Returns TRUE if a removal of stray rows should start or is in progress. */
+gboolean qfs_strays_are_due(const QfsCoordinator *c);
+/* Returns TRUE if all stray rows have been removed, so that the next view may record that. */
+gboolean qfs_strays_are_removed(const QfsCoordinator *c);
 
 G_END_DECLS

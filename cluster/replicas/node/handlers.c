@@ -1,5 +1,6 @@
-/* handlers.c - what each request does to a node's replica, and what it answers. Called within the
- * attempt of a batch (node.c). One thread at a time.
+/* handlers.c - executes each type of request against a node's replica and fills in the reply.
+ *
+ * node.c calls the handlers while it serves a batch, from one thread at a time.
  */
 #include "cluster/replicas/node/node_private.h"
 #include "cluster/replicas/protocol/range_digest.h"
@@ -10,7 +11,7 @@
 typedef gboolean (*Serve)(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                           GError **error);
 
-/* Metadata. */
+/* ---- Metadata ---- */
 
 static void raise_marks(QfsNode *node, const QfsMessage *request, QfsMessage *reply) {
   if (qfs_raise_to(&node->next.mark, request->mark) |
@@ -68,9 +69,10 @@ static gboolean serve_sync(QfsNode *node, const QfsMessage *request, QfsMessage 
                            GError **error) {
   node->durable |= !BROKEN(settle_not_durable);
   raise_marks(node, request, reply);
-  /* Without a mark an fsync(2) may wait, which wants no figures. And after a look at a file Linux
-   * notes the exact time of the next write to it, which the sync then writes to the disk as
-   * well. */
+  /* Collect statistics only for a SYNC with a mark. One without a mark may serve a waiting
+   * fsync(2), which needs no statistics. They are also costly, because after a stat Linux
+   * records the exact time of the next write to the file, and the next sync must write that time
+   * to disk too. */
   return request->mark == 0 || node->replica->ops->stats(node->replica, &reply->stats, error);
 }
 
@@ -83,7 +85,7 @@ static gboolean serve_wake(QfsNode *node, const QfsMessage *request, QfsMessage 
 static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
   tell_quarantine(node, reply);
-  /* A repeated request must not take away what came after the first. */
+  /* A duplicate WIPE must not remove data that arrived after the first one. */
   if (node->next_wiped == request->incarnation && !BROKEN(wipe_repeated)) {
     reply->id = node->next.wiped;
     return TRUE;
@@ -97,12 +99,15 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
   return node->replica->ops->wipe(node->replica, error);
 }
 
-/* Records. */
+/* ---- Records ---- */
 
-/* The order of operations on a key is the order of its versions, but for one case: a tombstone that
- * was collected elsewhere and stayed here. The key began anew there, and a later operation may then
- * have been given a smaller timestamp. While a tombstone counts no later operation sends an older
- * version. */
+/* Returns TRUE if `record` must replace a stored tombstone that has a higher timestamp.
+ *
+ * Later operations on a key normally have higher timestamps. The exception is a tombstone that
+ * was garbage-collected on other nodes but remained on this one. The key may then have been
+ * created again with a lower timestamp. The check is safe, because no later operation sends an
+ * older version while a tombstone is still in effect.
+ */
 static gboolean gives_way(const QfsRecord *stored, const QfsRecord *record,
                           const QfsMessage *request) {
   guint64 seq = request->first_seq != 0 ? request->first_seq : record->seq;
@@ -160,9 +165,9 @@ static gboolean serve_intent(QfsNode *node, const QfsMessage *request, QfsMessag
 
 static gboolean serve_commit(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  /* The intent stays until its effect is durable everywhere: a power failure may take the effect
-   * from some holders, and then the batch is rolled forward from here. A COMMIT without records
-   * removes it. */
+  /* The intent is kept until its records are durable everywhere. If a power failure loses them
+   * on some replicas, recovery rolls the transaction forward from the intent. A COMMIT without
+   * records removes the intent. */
   if (request->records != NULL && request->records->len > 0)
     return serve_apply(node, request, reply, error);
   note_ended(node, request->id);
@@ -233,7 +238,7 @@ static gboolean serve_purge(QfsNode *node, const QfsMessage *request, QfsMessage
 
 static gboolean serve_remove(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  /* Only exactly this version: a late request must not take a newer one. */
+  /* Remove only this exact version, so that a delayed request cannot remove a newer one. */
   g_autoptr(QfsRecord) stored = NULL;
   if (!node->replica->ops->record_get(node->replica, request->key, &stored, error))
     return FALSE;
@@ -246,7 +251,7 @@ static gboolean serve_remove(QfsNode *node, const QfsMessage *request, QfsMessag
          apply_one(node, g_ptr_array_index(request->records, 1), request, error);
 }
 
-/* ---- bad rows ---- */
+/* ---- Corrupt rows ---- */
 
 static QfsChunk *first_chunk(GPtrArray *chunks) {
   return chunks != NULL && chunks->len > 0 ? g_ptr_array_index(chunks, 0) : NULL;
@@ -293,8 +298,9 @@ static gboolean serve_repair(QfsNode *node, const QfsMessage *request, QfsMessag
                                            &reply->more, error);
 }
 
-/* The place after which the walk goes on: the last row, good or bad. A bad one may be out of order:
- * then the greatest good one, and the bad one is met again. */
+/* Verifies a page of chunk rows and returns the position after which the next page starts. That
+ * position is the last good row, because a corrupt row may be out of order. A corrupt row can
+ * therefore be reported twice. It serves as the position only if the page has no good row. */
 static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
@@ -335,7 +341,7 @@ static gboolean serve_walk(QfsNode *node, const QfsMessage *request, QfsMessage 
                                          &reply->more, error);
 }
 
-/* Chunks. */
+/* ---- Chunks ---- */
 
 static gboolean serve_chunks(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
@@ -399,7 +405,8 @@ static gboolean serve_object_records(QfsNode *node, const QfsMessage *request, Q
   return TRUE;
 }
 
-/* A large object would hold up the batch: its first rows go now, the others in qfs_node_idle. */
+/* Removes the first rows of an object now and leaves the rest to qfs_node_idle, so that a large
+ * object does not delay the batch. */
 static gboolean discard_object(QfsNode *node, QfsObjectId object, GError **error) {
   gboolean more = FALSE;
   if (!node->replica->ops->object_drop(node->replica, object, DROP_STEP_ROWS, &more, error))

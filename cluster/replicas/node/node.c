@@ -1,21 +1,26 @@
-/* node.c - see node.h. One thread at a time.
+/* node.c - serves batches of requests on one node, and manages its disk space and failures.
  *
- * A batch is one attempt: every request is served against the writer, which sees its own
- * transaction, the replies are kept back, and the whole is committed once. What an attempt changes
- * in memory (`next`, the tail of `drops`) is adopted only after the commit. */
+ * A batch is first attempted as one transaction. Each request runs on the write connection,
+ * which sees its own uncommitted changes, and the replies are held back until the single commit.
+ * Changes in memory (the metadata in `next` and new entries of `drops`) take effect only after
+ * the commit. One thread at a time may use a node.
+ */
 #include "cluster/replicas/node/node_private.h"
 #include "storage/broken.h"
 
-/* Disk space that only deletes and bookkeeping may use. */
+/* Bytes of disk space that are reserved for deletions and metadata. */
 #define SPACE_RESERVE (4u << 20)
-/* ... that copies which others have already leave. */
+/* Part of the reserve that must stay free even when the node stores data that other nodes
+ * already have. */
 #define OVERDUE_RESERVE (SPACE_RESERVE / 8)
-/* Such copies are tried even without that, up to so many bytes: the replica's files hold a little
- * space of their own (storage/sqlite/checkpoint.c). */
+/* Bytes of data that the node still tries to store on a full disk if other nodes already have
+ * that data. This can succeed because the replica's files hold a little spare space
+ * (storage/sqlite/checkpoint.c). */
 #define OVERDUE_GRACE (32u << 10)
-#define LONGEST_WRITE (1u << 20) /* what the kernel sends at once */
-/* What is written at most before the disk is asked again: this, or, if that is more, so small a
- * part of the space. */
+/* Size of the largest write that the kernel sends in one request. */
+#define LONGEST_WRITE (1u << 20)
+/* The node checks the free disk space again after writing at most SPACE_STEP bytes or
+ * 1/SPACE_PART of the free space, whichever is larger. */
 #define SPACE_STEP (1u << 20)
 #define SPACE_PART 1024
 
@@ -66,9 +71,10 @@ const QfsNodeMeta *qfs_node_meta(const QfsNode *node) {
   return node->failure == NULL ? &node->meta : NULL;
 }
 
-/* Batches. */
+/* ---- Batches ---- */
 
-/* N2. Compared with `next`: a view earlier in the same batch counts. */
+/* Returns TRUE if the request's epoch is older than the epoch that the node has promised. A
+ * promise made earlier in the same, uncommitted batch counts too. */
 static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
   g_assert(request->type != QFS_MESSAGE_VIEW || request->view != NULL);
   if (request->type == QFS_MESSAGE_HELLO || request->type == QFS_MESSAGE_PING)
@@ -79,8 +85,8 @@ static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
   return epoch < node->next.promised_epoch && !BROKEN(stale_epoch_accepted);
 }
 
-/* Does the request bring something that takes space to stay? Deletes, views, marks and the ends of
- * batches must work on a full disk, or nothing could make space. */
+/* Returns TRUE if the request permanently takes up disk space. Deletions, views, marks and
+ * commits of intents do not count. They must work on a full disk, or space could never be freed. */
 static gboolean brings_data(const QfsMessage *request) {
   if (request->makes_space)
     return FALSE;
@@ -96,13 +102,14 @@ static gboolean brings_data(const QfsMessage *request) {
   return FALSE;
 }
 
-/* Nodes that may be on this very disk. */
+/* Returns the number of nodes that may share this node's disk. */
 static guint sharers(const QfsNode *node) {
   return node->next.has_view ? MAX(node->next.view.nodes, node->next.view.replicas) : 5;
 }
 
-/* What a byte of payload may take: once in the log, once in the file, and a quarter more for pages
- * that are not full. (Where there is little space there is no redo log.) */
+/* Estimates the disk space for one copy of `payload` bytes. The data is written once to the log
+ * and once to the database, plus a quarter for partly filled pages. The redo log is not counted,
+ * because it is not used when space is low. */
 static guint64 space_of_copy(guint64 payload) {
   return payload * 5 / 2;
 }
@@ -111,13 +118,14 @@ static guint replicas_of(const QfsNode *node) {
   return node->next.has_view ? node->next.view.replicas : 5;
 }
 
-/* For each of the K copies, which may be on this very disk. */
+/* Estimates the disk space for all K copies of the request, since all may be on this disk. */
 static guint64 space_needed(const QfsNode *node, const QfsMessage *request) {
   return space_of_copy(qfs_message_size(request)) * replicas_of(node);
 }
 
-/* What may be written. What so many files are yet to grow by is taken already: else the logs could
- * not be moved once the disk is full, and what is deleted then would never be free. */
+/* Returns the number of bytes that may still be written. The space that `files` databases need
+ * to absorb their logs counts as used. Otherwise a full disk would prevent checkpoints, and
+ * deleted data would never be freed. */
 static guint64 space_left(const QfsReplicaStats *stats, guint files) {
   const guint64 all = stats->disk_free + stats->reusable, taken = stats->owed * files;
   return all > taken ? all - taken : 0;
@@ -150,13 +158,18 @@ static gboolean is_full(const QfsNode *node, const QfsMessage *request,
                                     sharers(node));
 }
 
-/* Refuses before anything is written while a reserve is left: nodes that share a disk then refuse
- * nearly alike, so that mostly a write is refused as a whole. But one of them may have space in its
- * own file that another has not: for the copy that this other one owes then (is_overdue) a part of
- * the reserve is kept free, whatever the files can take: else it would be given up, and could not
- * catch up either.
- * The disk is asked again after every few writes. So if another program takes the reserve, one node
- * finds that out first, and owes what the others have taken meanwhile: OVERDUE_GRACE. */
+/* Returns TRUE if the node has space for the request. Otherwise fails with
+ * QFS_REPLICA_ERROR_NO_SPACE before anything is written.
+ *
+ * Nodes refuse while a reserve is still free, so nodes that share a disk usually all refuse the
+ * same write. One node may still accept it, because it has free pages in its own file. The other
+ * nodes must then store their copies (is_overdue), or they would drop out of sync and be unable
+ * to catch up. Part of the reserve is kept free on the disk for such copies.
+ *
+ * The free space is checked only every few writes. If another program uses up the reserve, one
+ * node notices first and misses the writes that the others accept meanwhile. OVERDUE_GRACE
+ * allows for these writes.
+ */
 static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **error) {
   const guint64 needed = space_needed(node, request);
   if (node->space >= SPACE_RESERVE + needed) {
@@ -183,7 +196,8 @@ static gboolean has_space(QfsNode *node, const QfsMessage *request, GError **err
     return FALSE;
   }
   node->grace_used = 0;
-  /* What is spent before the next look: little of what is there, for others may spend it too. */
+  /* Allow only a small part of the free space to be used before the next check, because other
+   * nodes and programs may be using it too. */
   const guint64 space = space_left(&stats, sharers(node));
   node->space = SPACE_RESERVE +
                 MIN((space - MIN(space, SPACE_RESERVE)) / 16, MAX(SPACE_STEP, space / SPACE_PART));
@@ -203,7 +217,8 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
                           GError **error) {
   if (is_stale(node, request)) {
     reply->status = QFS_STALE;
-    reply->epoch = node->next.promised_epoch; /* what the coordinator has to go beyond */
+    /* The coordinator must propose an epoch above this one. */
+    reply->epoch = node->next.promised_epoch;
     return TRUE;
   }
   if (brings_data(request) && was_refused(node, request)) {
@@ -237,8 +252,8 @@ static gboolean commit(QfsNode *node, GError **error) {
   return TRUE;
 }
 
-/* Serves all or nothing; on failure nothing changed, neither on disk nor in memory, and `replies`
- * has its former length. */
+/* Serves the requests in one transaction and appends their replies. On failure, nothing has
+ * changed on disk or in memory, and `replies` has its original length. */
 static gboolean attempt(QfsNode *node, QfsMessage **requests, guint n, GPtrArray *replies,
                         GError **error) {
   const guint replies_before = replies->len, drops_before = node->drops->len;
@@ -288,14 +303,15 @@ static gboolean is_no_space(const GError *error) {
   return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE);
 }
 
-/* N3. */
+/* Marks the node as failed. It then refuses every request until it is reopened. */
 static void fail(QfsNode *node, const GError *error) {
   node->corrupt |= g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   if (node->failure == NULL)
     node->failure = g_strdup(error != NULL ? error->message : "unknown storage failure");
 }
 
-/* One bad row is that request's failure only (N3). */
+/* If `error` reports a single corrupt row, fails only this request and returns TRUE. The node
+ * stays usable. */
 static gboolean refuse_bad_row(QfsNode *node, const QfsMessage *request, const GError *error,
                                GPtrArray *replies) {
   if (node->failure != NULL || !qfs_is_bad_row(error))
@@ -306,8 +322,8 @@ static gboolean refuse_bad_row(QfsNode *node, const QfsMessage *request, const G
   return TRUE;
 }
 
-/* The log takes space itself, and the file is yet to grow by what is in it: before anything is
- * refused the log is moved into the file. */
+/* Retries a request that failed for lack of space after a checkpoint. The checkpoint frees the
+ * space of the log, and the space reserved for moving the log into the database. */
 static gboolean attempt_with_short_log(QfsNode *node, QfsMessage *request, GPtrArray *replies,
                                        GError **error) {
   if (node->failure != NULL || !is_no_space(*error) ||
@@ -317,8 +333,8 @@ static gboolean attempt_with_short_log(QfsNode *node, QfsMessage *request, GPtrA
   return attempt(node, &request, 1, replies, error);
 }
 
-/* The batch failed as a whole: each request on its own, so that what fits and can be read is
- * kept. */
+/* Serves each request of a failed batch in its own transaction, so that only the requests that
+ * lack space or hit a corrupt row fail. */
 static void serve_separately(QfsNode *node, QfsMessage **requests, guint n, GPtrArray *replies) {
   for (guint i = 0; i < n; i++) {
     g_autoptr(GError) error = NULL;
@@ -337,7 +353,8 @@ static void serve_separately(QfsNode *node, QfsMessage **requests, guint n, GPtr
   }
 }
 
-/* N5. FALSE: the node has failed. */
+/* Checks that no other program has deleted, replaced or modified the replica's file. If one has,
+ * marks the node as failed and returns FALSE. */
 static gboolean owns_its_file(QfsNode *node) {
   const char *objection = node->watch != NULL && node->failure == NULL
                               ? qfs_file_watch_glance_as_writer(node->watch)
@@ -369,7 +386,8 @@ static void serve_all(QfsNode *node, QfsMessage **requests, guint n, GPtrArray *
     refuse(node, requests[i], QFS_IO, node->failure, replies);
 }
 
-/* N4. Called in order of arrival. */
+/* Returns TRUE if the request is for the node's current incarnation. A HELLO with a higher
+ * incarnation makes that one current, so requests must be checked in order of arrival. */
 static gboolean is_addressed(QfsNode *node, const QfsMessage *request) {
   if (request->type == QFS_MESSAGE_HELLO && request->incarnation > node->incarnation)
     node->incarnation = request->incarnation;
@@ -409,7 +427,7 @@ void qfs_node_handle(QfsNode *node, GPtrArray *batch) {
   }
 }
 
-/* Idle work. */
+/* ---- Idle work ---- */
 
 static gboolean drop_step(QfsNode *node, QfsObjectId object, gboolean *out_more, GError **error) {
   QfsReplica *replica = node->replica;
@@ -437,7 +455,7 @@ gboolean qfs_node_idle(QfsNode *node) {
       g_array_set_size(node->drops, last);
   }
   if (!ok) {
-    /* A full disk is tried again at the next idle time, not in a loop. */
+    /* If the disk is full, retry when the node is next idle instead of spinning. */
     if (!is_no_space(error))
       fail(node, error);
     return FALSE;

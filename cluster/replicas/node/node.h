@@ -1,22 +1,24 @@
-/* node.h - one node: applies requests to its replica, in batches, and answers them.
+/* node.h - one node, which applies requests to its replica in batches and answers them.
  *
- * Owns: the promise of epochs, the batch transaction (group commit), the node's metadata in memory
- * as last committed. Leaves to others: queueing and threads (env_thread.c), which requests to send.
+ * A node owns its replica, the epoch that it has promised, the transaction of the current batch
+ * (group commit), and an in-memory copy of its committed metadata. Queues and threads belong to
+ * the environment (node_thread.h).
  *
- * Invariants
- *  N1. A reply is emitted only after the transaction that holds its effect committed.
- *  N2. A request of an epoch older than promised_epoch changes nothing and is answered QFS_STALE.
- *  N3. After any storage failure the batch is rolled back, every request in it is answered with the
- *      failure, and the node refuses everything until reopened (QFS_IO), except that QFS_NO_SPACE
- *      and a row that does not match its checksum (QFS_IO with `bad`) are the failure of that
- *      request only.
- *  N4. A HELLO of a higher incarnation begins a new life of the node for its coordinator; what
- *      was sent to an earlier one is dropped unanswered, as on a connection that was closed.
+ * Invariants:
+ * - N1. A reply is sent only after the transaction with the request's effect has committed.
+ * - N2. A request with an epoch older than promised_epoch changes nothing and is answered with
+ *   QFS_STALE.
+ * - N3. After a storage failure, the batch is rolled back and all its requests fail. The node
+ *   then refuses every request with QFS_IO until it is reopened. Two failures affect only one
+ *   request: a full disk (QFS_NO_SPACE) and a row that does not match its checksum (QFS_IO with
+ *   `bad`).
+ * - N4. A HELLO with a higher incarnation starts a new session with the coordinator. Requests to
+ *   an earlier incarnation are dropped without a reply, as on a closed connection.
+ * - N5. The node never answers from a file that another program has deleted, replaced or written
+ *   to, or whose write-ahead log index was truncated (file_watch.h).
  *
- *  N5. Nothing is answered from a file that was deleted, replaced or written to by somebody else,
- *      or the index of whose log was cut (file_watch.h).
- *
- * Threading: one thread at a time.
+ * Threading: one thread at a time may use a node. Functions that access the replica block on the
+ * disk.
  */
 #pragma once
 
@@ -26,34 +28,40 @@ G_BEGIN_DECLS
 
 typedef struct QfsNode QfsNode;
 
-/* Takes over `replica` (closes it on failure too) and loads its metadata, which must bear number
- * `node`. */
+/* Creates node number `node` and loads its metadata. Takes ownership of `replica`, even on
+ * failure. Returns NULL and sets `error` if the metadata cannot be read or belongs to another
+ * node. */
 QfsNode *qfs_node_new(QfsEnv *env, guint node, guint64 incarnation, QfsReplica *replica,
                       GError **error);
-void qfs_node_free(QfsNode *node); /* closes the replica; accepts NULL */
+void qfs_node_free(QfsNode *node); /* Closes the replica and frees the node. Accepts NULL. */
 
-/* What lies beside the replica was quarantined for this reason (NULL: nothing does); told in the
- * answer to HELLO. is_new: since the node was asked to start. */
+/* Records why an earlier replica of the node is in quarantine, for the reply to HELLO. `reason`
+ * is NULL if there is none. is_new is TRUE if the quarantine happened since the node was asked
+ * to start. */
 void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new);
-/* The file that it uses; NULL: not known. */
+/* Returns the watch that detects outside changes to the replica's file, or NULL if there is
+ * none. */
 QfsFileWatch *qfs_node_watch(const QfsNode *node);
-/* As last committed; borrowed. NULL: the node has failed. */
+/* Returns the node's last committed metadata, or NULL if the node has failed. The node keeps
+ * ownership. */
 const QfsNodeMeta *qfs_node_meta(const QfsNode *node);
 
-/* Handles the requests in `batch` (element-type QfsMessage, emptied) in order, writes in as few
- * transactions as the kinds of requests allow, and emits the replies through env->reply. */
+/* Serves the QfsMessage requests in `batch` in order, in as few transactions as possible, and
+ * sends the replies through env->reply. Frees the requests and leaves `batch` empty. */
 void qfs_node_handle(QfsNode *node, GPtrArray *batch);
 
-/* Are values of some KiB refused, with so many replicas that may be on that disk? */
+/* Returns TRUE if a node with these statistics refuses even values of a few KiB. `files` is the
+ * number of replica databases that may share its disk. */
 gboolean qfs_node_stats_are_full(const QfsReplicaStats *stats, guint files);
-/* Are the longest writes refused, or will they be after one more? */
+/* Returns TRUE if a node with these statistics refuses the largest writes, or will after one
+ * more such write. */
 gboolean qfs_node_stats_are_nearly_full(const QfsReplicaStats *stats, guint files, guint replicas);
-/* Would a node with these figures take so many bytes? `replicas` copies and so many files may be on
- * its disk. */
+/* Returns TRUE if a node with these statistics would accept `payload` bytes. Its disk may have
+ * to hold `replicas` copies of them and may be shared by `files` replica databases. */
 gboolean qfs_node_stats_have_space(const QfsReplicaStats *stats, gsize payload, guint replicas,
                                    guint files);
-/* Idle work: moves the log into the file, a bounded step of object dropping. TRUE: more is to be
- * done. */
+/* Does one step of background work: checkpoints the log and removes a bounded number of garbage
+ * chunk rows. Returns TRUE if more work remains. */
 gboolean qfs_node_idle(QfsNode *node);
 
 G_END_DECLS

@@ -1,14 +1,17 @@
-/* node_private.h - what the files of a node share: node.c (life, batches), handlers.c
- * (requests). */
+/* node_private.h - the state of a node, shared by node.c (batches) and handlers.c (requests).
+ *
+ * node.h states the invariants and how errors are handled. One thread at a time uses a node, so
+ * no field needs a lock.
+ */
 #pragma once
 
 #include "cluster/replicas/node/node.h"
 
 G_BEGIN_DECLS
 
-/* Rows of a garbage object that one step removes: about 4 MiB of pages. */
+/* Number of rows of a garbage object that one step removes, which is about 4 MiB of pages. */
 #define DROP_STEP_ROWS 64
-/* Requests refused for lack of space that are remembered, and batches that are over. */
+/* Numbers of requests refused for lack of space, and of removed intents, that a node remembers. */
 #define REFUSED_MAX 1024
 #define ENDED_MAX 1024
 
@@ -16,35 +19,51 @@ struct QfsNode {
   QfsEnv *env;
   guint number;
   guint64 incarnation;
-  guint64 wiped_incarnation; /* the one that a WIPE was served for */
+  /* The last incarnation for which the node has served a WIPE request. */
+  guint64 wiped_incarnation;
   QfsReplica *replica;
-  QfsNodeMeta meta;    /* as last committed */
-  QfsFileWatch *watch; /* the replica's; or NULL */
-  char *quarantine;    /* why what lies beside the replica was quarantined; NULL: nothing does */
-  gboolean is_quarantine_new;   /* ... by this process */
-  guint64 space;                /* bytes that may be written before the disk is asked again */
-  guint64 last_chunk_seq;       /* operation of the last chunk row that was put; 0: not known */
-  guint64 grace_used;           /* bytes of overdue copies that were taken since the disk is full */
-  gboolean is_tight;            /* the disk was full: the log is to be moved and given back */
-  gboolean corrupt;             /* the failure was damage to what is stored */
-  char *failure;                /* N3: why everything is refused; NULL while usable */
-  guint64 refused[REFUSED_MAX]; /* cookies, a ring: a late copy of one must not work after all */
-  guint n_refused;              /* ever */
-  guint64 refused_newest;       /* of them: cookies only grow, so what is newer was not refused */
-  guint64 ended[ENDED_MAX];     /* intents, a ring: a late copy of one must not bring it back */
-  guint n_ended;                /* ever */
-  guint64 ended_newest;         /* of them */
-  GArray *drops;                /* QfsObjectId: garbage objects of which rows are left */
+  QfsNodeMeta meta; /* The node's metadata as last committed. */
+  /* Detects outside changes to the replica's file. Owned by the replica, and may be NULL. */
+  QfsFileWatch *watch;
+  /* Reason why an earlier replica of this node is in quarantine, or NULL if there is none. */
+  char *quarantine;
+  /* TRUE if the quarantine happened since the node was asked to start. */
+  gboolean is_quarantine_new;
+  /* Estimate of the usable disk space in bytes. The node checks the disk again when this falls
+   * to the reserve. */
+  guint64 space;
+  /* Sequence number of the last chunk row that was stored, or 0 if unknown. */
+  guint64 last_chunk_seq;
+  /* Bytes accepted since the disk became full, because other nodes already had the data. */
+  guint64 grace_used;
+  /* TRUE if the disk was full, so that the next checkpoint must also release the log's space. */
+  gboolean is_tight;
+  gboolean corrupt; /* TRUE if the node failed because its stored data is corrupt. */
+  /* Reason why the node has failed and refuses all requests, or NULL while it is usable. */
+  char *failure;
+  /* Ring buffer of the cookies of requests refused for lack of space. A delayed duplicate of
+   * such a request must be refused too. */
+  guint64 refused[REFUSED_MAX];
+  guint n_refused; /* Total number of requests ever refused for lack of space. */
+  /* Highest refused cookie. Cookies only grow, so a request with a higher one was never refused. */
+  guint64 refused_newest;
+  /* Ring buffer of the ids of removed intents. A delayed duplicate must not store such an intent
+   * again. */
+  guint64 ended[ENDED_MAX];
+  guint n_ended;        /* Total number of intents ever removed. */
+  guint64 ended_newest; /* Highest id of a removed intent. */
+  GArray *drops;        /* Garbage objects (QfsObjectId) that still have rows to be removed. */
 
-  /* of the attempt in progress */
+  /* ---- State of the batch in progress ---- */
   gboolean in_transaction;
-  gboolean durable;      /* some request wants the commit on stable storage */
-  gboolean meta_changed; /* by this batch: `next` is not `meta` */
+  gboolean durable; /* TRUE if a request in the batch needs the commit to reach stable storage. */
+  /* TRUE if the batch has changed the metadata, so that `next` differs from `meta`. */
+  gboolean meta_changed;
   QfsNodeMeta next;
   guint64 next_wiped;
 };
 
-/* Raises *field; TRUE: it was smaller. */
+/* Raises *field to `value`. Returns TRUE if *field was smaller. */
 static inline gboolean qfs_raise_to(guint64 *field, guint64 value) {
   if (value <= *field)
     return FALSE;
@@ -56,10 +75,11 @@ static inline gboolean qfs_is_bad_row(const GError *error) {
   return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
 }
 
-/* Serves one request within the attempt in progress, in a transaction if qfs_node_writes:
- * handlers.c. FALSE: failed. */
+/* Serves one request of the current batch and fills in `reply`. A transaction must be open if
+ * qfs_node_writes is TRUE for the request. Returns FALSE and sets `error` on a storage failure. */
 gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                         GError **error);
+/* Returns TRUE if the request may modify the replica and therefore needs a transaction. */
 gboolean qfs_node_writes(const QfsMessage *request);
 
 G_END_DECLS

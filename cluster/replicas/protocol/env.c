@@ -1,4 +1,5 @@
-/* env.c - what every environment needs for direct reads; see env.h. Pure, no state. */
+/* env.c - executes direct reads (QfsRead) against a replica. All environments share this code,
+ * which keeps no state. */
 #include "cluster/replicas/protocol/env.h"
 
 QfsRead *qfs_read_new(QfsReadKind kind, guint node) {
@@ -51,10 +52,11 @@ static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) 
   return TRUE;
 }
 
-/* At most so many rows by one SEEK: others want the replica, too. */
+/* Maximum number of chunks that one SEEK examines, so that it does not delay other reads of the
+ * replica. */
 #define SEEK_ROWS 64
 
-/* *out_length: of the bytes that the version has at read->index. */
+/* Sets *out_length to the number of bytes that the version has in chunk read->index. */
 static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_length,
                              GError **error) {
   g_autoptr(QfsChunk) chunk = NULL;
@@ -66,13 +68,13 @@ static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_leng
   return TRUE;
 }
 
-/* Moves read->index on to the next chunk that has any row. */
+/* Advances read->index to the next chunk that has any row, or to read->end. */
 static gboolean skip_absent(QfsRead *read, QfsReplica *replica, GError **error) {
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   gboolean more;
   QfsChunk before = {.object = read->object, .index = read->index - 1, .version = G_MAXUINT64};
   if (read->index == 0) {
-    before.object.unique--; /* never 0 itself */
+    before.object.unique--; /* This cannot underflow, because an object's `unique` is never 0. */
     before.index = G_MAXINT64;
   }
   if (!replica->ops->chunk_list(replica, &before, 1, rows, &more, error))

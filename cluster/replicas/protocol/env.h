@@ -1,17 +1,18 @@
-/* env.h - everything that cluster logic may ask of the outside world.
+/* env.h - the interface between the replication logic and the outside world.
  *
- * The coordinator (coordinator.h) and the node (node.h) are state machines: they take events and
- * emit effects through this table, and hold no thread, clock, sleep or randomness of their own. Two
- * environments implement it: env_thread.c (the product) and env_sim.c (tests/sim).
+ * The coordinator (coordinator.h) and the node (node.h) are state machines. They receive events
+ * and cause effects through QfsEnv, and have no threads, clocks or random numbers of their own.
+ * The daemon implements QfsEnv in env_thread.c, and the simulator implements it in tests/sim.
  *
- * The contract of an environment
- *  E1. No effect calls back into the state machine before the event that emitted it has returned:
- *      results arrive as later events. (env_thread runs them right after it released its lock.)
- *  E2. Events of one state machine are given one at a time (env_thread: under one lock).
- *  E3. Messages and direct reads may be lost or delayed, messages also repeated; env_thread
- *      delivers in order and loses only what was under way when a node stopped, unless faults are
- *      injected (link_faults.h).
- *  E4. complete() reaches the requester exactly once per request, with no lock held.
+ * Every environment guarantees the following:
+ * - E1. An effect never calls back into the state machine before the event that caused the
+ *   effect has returned. Results, including failures, arrive as later events. (env_thread.c runs
+ *   effects right after it releases its lock.)
+ * - E2. Each state machine receives one event at a time. (env_thread.c uses one lock.)
+ * - E3. Messages and direct reads may be lost or delayed, and messages may be duplicated. Unless
+ *   faults are injected (link_faults.h), env_thread.c delivers in order and loses only what was
+ *   in transit when a node stopped.
+ * - E4. complete() reaches the requester exactly once per request, with no lock held.
  */
 #pragma once
 
@@ -28,77 +29,99 @@ typedef enum {
   QFS_READ_NUMBERED
 } QfsReadKind;
 
-/* A read of one node's committed state by the thread that serves the request: the hot path of gets.
- * Filled in by the coordinator, answered by qfs_coordinator_read_done with the same object, unless
- * the link to the node loses it: then the environment frees it. */
+/* A direct read of one node's committed state, which bypasses the node's message queue. This is
+ * the fast path of gets. The coordinator fills in the request, and the environment returns the
+ * same object through qfs_coordinator_read_done. If the link to the node loses the read, the
+ * environment frees it. */
 typedef struct {
   QfsReadKind kind;
   guint node;
-  guint64 ask, hash;   /* the coordinator's */
-  guint64 incarnation; /* the coordinator's: of the node, when it was asked */
-  gint64 asked_us;     /* the coordinator's */
-  GRefString *key; /* RECORD: key; LIST: directory; or NULL. Shared by all who are asked the same */
-  char *after;     /* LIST */
-  guint limit;     /* LIST */
-  gboolean whole;  /* LIST: with the data */
-  QfsObjectId object; /* CHUNKS: per index of [index, index + count) the newest row of `spans` */
-  guint64 index;      /* DIRECTORY: its number; SEEK: looks from it on, ... */
-  guint64 end;        /* ... up to this one */
-  gboolean hole;      /* SEEK: for a chunk that is not full; else for one that has bytes */
+  /* For the coordinator's use: the id of the QfsAsk that this read serves, and its placement
+   * hash. */
+  guint64 ask, hash;
+  /* For the coordinator's use: the node's incarnation when the read was issued. */
+  guint64 incarnation;
+  gint64 asked_us; /* For the coordinator's use: the time at which the read was issued. */
+  /* The key of a RECORD read or the directory of a LIST read, otherwise NULL. Identical reads of
+   * several nodes share the string. */
+  GRefString *key;
+  char *after;    /* A LIST read returns the entries after this one. */
+  guint limit;    /* Maximum number of entries that a LIST read returns. */
+  gboolean whole; /* TRUE if a LIST read returns the records with their data. */
+  /* The object whose chunks are read. For each index in [index, index + count), a CHUNKS read
+   * returns the newest row that belongs to `spans`. */
+  QfsObjectId object;
+  /* First chunk index of a CHUNKS or SEEK read, or the file number of a NUMBERED read. */
+  guint64 index;
+  guint64 end; /* A SEEK read stops before this chunk index. */
+  /* TRUE if a SEEK read looks for a chunk that is not full, FALSE if it looks for a chunk with
+   * data. */
+  gboolean hole;
   guint count;
   GBytes *spans;
-  /* answer */
-  QfsStatus status; /* QFS_OK; QFS_IO: failed or corrupt, `reason`; QFS_NO_QUORUM: node is closed */
+  /* ---- Result of the read ---- */
+  /* QFS_OK, QFS_IO if the read failed (see `reason`), or QFS_NO_QUORUM if the node is closed. */
+  QfsStatus status;
   char *reason;
-  gboolean corrupt;  /* QFS_IO: what is stored there is damaged */
-  QfsBadRow *bad;    /* QFS_IO: only this row is; or NULL */
-  QfsRecord *record; /* RECORD: NULL when absent */
-  GPtrArray *list;   /* LIST, DIRECTORY: QfsRecord */
+  gboolean corrupt;  /* With QFS_IO, TRUE if the node's stored data is corrupt. */
+  QfsBadRow *bad;    /* With QFS_IO, the corrupt row if only one row is affected. Otherwise NULL. */
+  QfsRecord *record; /* Result of a RECORD read, or NULL if the key is absent. */
+  GPtrArray *list;   /* Result of a LIST or NUMBERED read, as an array of QfsRecord. */
   gboolean more;
-  QfsChunk **chunks; /* CHUNKS: `count` pointers, NULL: no such row */
-  gboolean found;    /* SEEK: at `index`, ... */
-  guint length; /* ... whose row has so many bytes; else everything before `index` was looked at */
-  gboolean newer;          /* CHUNKS, SEEK: some index without a row has one of a newer write */
-  gboolean is_overwritten; /* CHUNKS: some index has, with or without a row */
+  /* Result of a CHUNKS read: `count` pointers, with NULL for each chunk that has no row. */
+  QfsChunk **chunks;
+  /* TRUE if a SEEK read found a matching chunk at `index`. If FALSE, all chunks before `index`
+   * have been examined. */
+  gboolean found;
+  guint length; /* Number of bytes in the chunk that a SEEK read found. */
+  /* TRUE if a CHUNKS or SEEK read met a chunk that has no row for this version but has a row
+   * from a newer write. */
+  gboolean newer;
+  gboolean is_overwritten; /* TRUE if any chunk of a CHUNKS read has a row from a newer write. */
 } QfsRead;
+/* Allocates an empty read of the given kind for `node`. */
 QfsRead *qfs_read_new(QfsReadKind kind, guint node);
-void qfs_read_free(QfsRead *read);  /* accepts NULL */
-void qfs_read_clear(QfsRead *read); /* frees what it holds */
-/* Fills in the answer from `replica` (a reader). FALSE: it is QFS_IO, and the reader should be
- * closed. */
+void qfs_read_free(QfsRead *read);  /* Frees the read and its contents. Accepts NULL. */
+void qfs_read_clear(QfsRead *read); /* Frees the contents of the read but not the struct itself. */
+/* Executes `read` on the read connection `replica` and fills in the result. Blocks on the disk.
+ * Returns FALSE if the read failed with QFS_IO for a reason other than a single corrupt row. The
+ * caller should then close the connection. */
 gboolean qfs_read_run(QfsRead *read, QfsReplica *replica);
-/* Makes the answer `status` with `reason` (may be NULL). */
+/* Replaces the result of `read` with `status` and a copy of `reason`, which may be NULL. */
 void qfs_read_fail(QfsRead *read, QfsStatus status, const char *reason);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRead, qfs_read_free)
 
 typedef struct QfsEnv QfsEnv;
 struct QfsEnv {
-  gboolean lossy;                /* links may lose messages, so unanswered requests are repeated */
-  gint64 (*now_us)(QfsEnv *env); /* monotonic, microseconds; may be the same all through an event */
-  gint64 (*wall_ms)(QfsEnv *env); /* wall clock, milliseconds since 1970; may jump */
+  /* TRUE if links may lose messages, so that the coordinator must resend unanswered requests. */
+  gboolean lossy;
+  /* Returns monotonic time in microseconds. The value may stay constant during one event. */
+  gint64 (*now_us)(QfsEnv *env);
+  /* Returns wall-clock time in milliseconds since 1970. This clock may jump. */
+  gint64 (*wall_ms)(QfsEnv *env);
   guint64 (*random)(QfsEnv *env);
-  /* coordinator -> node; takes the message over. */
+  /* Sends a request from the coordinator to a node. Takes ownership of the message. */
   void (*send)(QfsEnv *env, QfsMessage *message);
-  /* node -> coordinator; takes the message over. */
+  /* Sends a reply from a node to the coordinator. Takes ownership of the message. */
   void (*reply)(QfsEnv *env, QfsMessage *message);
-  /* Read node `read->node` directly; takes the object over until qfs_coordinator_read_done, if that
-   * comes. */
+  /* Starts a direct read of node read->node. The environment owns `read` until it passes it to
+   * qfs_coordinator_read_done, and frees it if the read is lost. */
   void (*read)(QfsEnv *env, QfsRead *read);
-  /* Hands the answered request to its requester. */
+  /* Returns a finished request to the code that submitted it. */
   void (*complete)(QfsEnv *env, QfsRequest *request);
-  /* qfs_coordinator_tick is to be called at `at_us` (monotonic) or a little later; only the
-   * earliest wish since the last tick counts. */
+  /* Requests a call of qfs_coordinator_tick at at_us (monotonic) or shortly after. Only the
+   * earliest time requested since the last tick counts. */
   void (*wake_at)(QfsEnv *env, gint64 at_us);
-  /* Opens the node's replica and starts the node; its first reply answers a HELLO. A replica that
-   * can't be opened is reported by qfs_coordinator_node_gone. */
+  /* Opens the node's replica and starts the node, whose first reply answers a HELLO. If the
+   * replica cannot be opened, the environment calls qfs_coordinator_node_gone. */
   void (*node_start)(QfsEnv *env, guint node, guint64 incarnation);
-  /* Closes the node's files for real; what was queued for it is lost. Ends with
+  /* Closes the node's files and drops the messages queued for it. The environment then calls
    * qfs_coordinator_node_gone. */
   void (*node_stop)(QfsEnv *env, guint node);
-  /* Ends the node's process, if it has one, and removes its replica. Ends with
-   * qfs_coordinator_node_gone for `incarnation`. */
+  /* Stops the node if it is running and deletes its replica. The environment then calls
+   * qfs_coordinator_node_gone with `incarnation`. */
   void (*node_remove)(QfsEnv *env, guint node, guint64 incarnation);
-  /* One line for the operator. */
+  /* Logs one line for the operator. */
   void (*log)(QfsEnv *env, GLogLevelFlags level, const char *line);
 };
 

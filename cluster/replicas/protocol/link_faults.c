@@ -1,4 +1,5 @@
-/* link_faults.c - see link_faults.h. Pure, no state. */
+/* link_faults.c - evaluates, parses and formats the table of injected link faults. It keeps no
+ * state. */
 #include "cluster/replicas/protocol/link_faults.h"
 
 #include "cluster/replicas/protocol/placement.h"
@@ -30,7 +31,7 @@ gboolean qfs_links_is_cut(const QfsLinks *links, guint node, QfsLinkWay way) {
 }
 
 gboolean qfs_links_loses(const QfsLinks *links, guint node, QfsLinkWay way, guint64 chance) {
-  /* The upper 53 bits are a number in [0, 1) that a double holds exactly. */
+  /* The upper 53 bits of `chance` give a number in [0, 1) that a double represents exactly. */
   return qfs_links_is_cut(links, node, way) ||
          (gdouble)(chance >> 11) * 0x1p-53 < links->drop[node - 1];
 }
@@ -40,7 +41,7 @@ gint64 qfs_links_delay_us(const QfsLinks *links, guint node, QfsLinkWay way) {
   return way == QFS_LINK_TO_NODE ? whole_us / 2 : whole_us - whole_us / 2;
 }
 
-/* The partition's text. */
+/* ---- Parsing and formatting of partitions ---- */
 
 typedef struct {
   const char *at;
@@ -84,7 +85,7 @@ static gboolean read_node(Reader *reader, guint *out_node) {
   return TRUE;
 }
 
-/* "A>B", A read already. */
+/* Parses the rest of a one-way cut "A>B". The caller has already read A as `from`. */
 static gboolean read_cut(Reader *reader, guint from, QfsLinks *links) {
   guint to = 0;
   reader->at++;
@@ -181,7 +182,7 @@ char *qfs_links_partition_text(const QfsLinks *links) {
   return g_string_free(text, FALSE);
 }
 
-/* Numbers. */
+/* ---- Parsing of delays and loss probabilities ---- */
 
 gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, char **out_why) {
   g_assert(node >= 1 && node <= links->nodes);
@@ -198,7 +199,7 @@ gboolean qfs_links_parse_drop(QfsLinks *links, guint node, const char *text, cha
   g_assert(node >= 1 && node <= links->nodes);
   g_autofree char *word = stripped(text);
   char *end = NULL;
-  /* Decimal digits and a point only: no sign, exponent, "nan", "0x". */
+  /* Accept only decimal digits and a point, which excludes signs, exponents, "nan" and "0x". */
   const gboolean plain = *word != '\0' && strspn(word, "0123456789.") == strlen(word);
   const gdouble drop = g_ascii_strtod(word, &end);
   if (!plain || end == word || *end != '\0' || !(drop >= 0 && drop <= 1))

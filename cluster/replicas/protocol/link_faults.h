@@ -1,21 +1,24 @@
-/* link_faults.h - injected faults of the links between the coordinator and its nodes: a table, and
- * its text forms.
+/* link_faults.h - a table of faults injected into the links between the coordinator and its
+ * nodes.
  *
- * Owns: per node a delay and a probability of loss; the groups of a partition and its one-way cuts;
- * what all that means for a message. Leaves to others: clocks, randomness and delivery
- * (env_thread.c), who may change it (fs/control/faults.c).
+ * The table holds a delay and a loss probability for each node, the groups of a network
+ * partition, and one-way cuts. This module parses and formats the table and decides what it
+ * means for a message. env_thread.c supplies clocks, randomness and delivery, and
+ * fs/control/faults.c lets users change the table.
  *
- * Meaning
- *  L1. The coordinator is with the first group, at that group's lowest node ("its place"; node 1
- *      unless the groups say otherwise). Messages flow between the coordinator and nodes only.
- *  L2. A node outside of the first group is cut off in both directions.
- *  L3. A cut `A>B` loses what goes from A to B: with A the coordinator's place, requests to B; with
- *      B its place, answers of A. Cuts between two other nodes change nothing: nodes do not talk to
- *      one another.
- *  L4. A node with delay D answers D later: half of it on the way there, half on the way back. Each
- *      message, request or answer, is lost with the node's probability of loss.
+ * The table has the following meaning:
+ * - L1. The coordinator is located at the lowest-numbered node of the first group, which is node
+ *   1 by default. Messages flow only between the coordinator and the nodes.
+ * - L2. A node outside the first group is cut off in both directions.
+ * - L3. A cut `A>B` loses everything that goes from A to B. If the coordinator is at A, requests
+ *   to B are lost. If it is at B, replies from A are lost. A cut between two other nodes has no
+ *   effect, because nodes do not talk to each other.
+ * - L4. A node with delay D answers D later, with half of the delay in each direction. Each
+ *   request and each reply is lost with the node's loss probability.
  *
- * A pure value: no allocation, no threads; copied by assignment.
+ * QfsLinks is a plain value that is copied by assignment, and the caller provides any locking. A
+ * parser that fails leaves the table unchanged, returns FALSE and sets *out_why to a newly
+ * allocated message.
  */
 #pragma once
 
@@ -27,38 +30,49 @@ G_BEGIN_DECLS
 
 typedef struct {
   guint nodes;
-  guint groups;                    /* number of groups, at least 1 */
-  QfsNodeSet group[QFS_NODES_MAX]; /* each node is in exactly one */
-  QfsNodeSet cut[QFS_NODES_MAX];   /* element a-1: the nodes b of cuts a>b */
-  guint delay_ms[QFS_NODES_MAX];   /* element i-1: of node i */
-  gdouble drop[QFS_NODES_MAX];     /* 0 to 1 */
+  guint groups;                    /* Number of groups in the partition, at least 1. */
+  QfsNodeSet group[QFS_NODES_MAX]; /* The groups of the partition. Each node is in exactly one. */
+  /* Element a-1 is the set of nodes b for which the one-way link a>b is cut. */
+  QfsNodeSet cut[QFS_NODES_MAX];
+  /* Element i-1 is the round-trip delay of node i in milliseconds. */
+  guint delay_ms[QFS_NODES_MAX];
+  /* Element i-1 is the probability (0 to 1) that a message to or from node i is lost. */
+  gdouble drop[QFS_NODES_MAX];
 } QfsLinks;
 
-void qfs_links_init(QfsLinks *links, guint nodes); /* no faults */
+/* Initializes a table without faults for `nodes` nodes. */
+void qfs_links_init(QfsLinks *links, guint nodes);
+/* Returns TRUE if the table contains no fault. */
 gboolean qfs_links_are_clean(const QfsLinks *links);
 
 typedef void (*QfsLinksEdit)(QfsLinks *links, gpointer user_data);
 
 typedef enum { QFS_LINK_TO_NODE, QFS_LINK_FROM_NODE } QfsLinkWay;
 
-guint qfs_links_place(const QfsLinks *links); /* L1 */
+/* Returns the node at which the coordinator is located, which is the lowest node of the first
+ * group. */
+guint qfs_links_place(const QfsLinks *links);
+/* Returns TRUE if a partition or a cut blocks the link of `node` in the direction `way`. */
 gboolean qfs_links_is_cut(const QfsLinks *links, guint node, QfsLinkWay way);
-/* Is a message lost? `chance` is uniform over all 64-bit numbers. */
+/* Returns TRUE if a message on this link is lost. `chance` must be a uniformly random 64-bit
+ * number. */
 gboolean qfs_links_loses(const QfsLinks *links, guint node, QfsLinkWay way, guint64 chance);
-/* How much later it arrives. */
+/* Returns the delay in microseconds of a message to or from `node`. */
 gint64 qfs_links_delay_us(const QfsLinks *links, guint node, QfsLinkWay way);
 
-/* Partition: "1 2 3 | 4 5", then one-way cuts "1>4 5>1", or "heal". Blanks, line ends and commas
- * separate. Without groups all nodes are in one. Each node must be in one group. FALSE: nothing
- * changed, and
- * `*out_why` is a newly allocated line for people. */
+/* Replaces the partition with the one in `text`. The text lists groups, as in "1 2 3 | 4 5",
+ * followed by one-way cuts, as in "1>4 5>1", or is the word "heal". Spaces, newlines and commas
+ * are separators. If groups are given, each node must be in exactly one. On a syntax error,
+ * returns FALSE and sets *out_why to a newly allocated message. */
 gboolean qfs_links_parse_partition(QfsLinks *links, const char *text, char **out_why);
-/* The groups in one line; the cuts, if any, in a second one. Parses to the same. */
+/* Returns the partition as newly allocated text that qfs_links_parse_partition accepts. The
+ * first line lists the groups, and a second line lists the cuts, if any. */
 char *qfs_links_partition_text(const QfsLinks *links);
 
-/* Milliseconds, 0 to QFS_LINKS_DELAY_MAX_MS. */
+/* Sets the delay of `node` from `text`, a number of milliseconds from 0 to
+ * QFS_LINKS_DELAY_MAX_MS. */
 gboolean qfs_links_parse_delay(QfsLinks *links, guint node, const char *text, char **out_why);
-/* A probability, 0 to 1, such as 0.3. */
+/* Sets the loss probability of `node` from `text`, a number from 0 to 1 such as 0.3. */
 gboolean qfs_links_parse_drop(QfsLinks *links, guint node, const char *text, char **out_why);
 
 G_END_DECLS

@@ -1,3 +1,4 @@
+/* message.c - allocates, copies and frees the messages between the coordinator and its nodes. */
 #include "cluster/replicas/protocol/message.h"
 
 static const char *const type_names[] = {

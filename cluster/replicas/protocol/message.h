@@ -1,12 +1,13 @@
-/* message.h - what coordinator and nodes say to each other.
+/* message.h - the messages that the coordinator and its nodes exchange.
  *
- * Requests carry whole state and are idempotent: a lost one is sent again, a repeated one is
- * answered like the first. A node answers each request by one reply with the same type, cookie and
- * incarnation. Links may lose, repeat, delay and (in the simulator) reorder; the coordinator relies
- * on none of it.
+ * Requests are self-contained and idempotent. The coordinator resends a lost request, and a node
+ * answers a duplicate like the original. A node answers each request with one reply that has the
+ * same type, cookie and incarnation, and reports errors in the reply's `status`. Links may lose,
+ * duplicate and delay messages, and the simulator also reorders them.
  *
- * Ownership: a message belongs to whoever holds it; send and reply take it over. Arrays in it are
- * shared by reference count between the messages to several nodes, and never change.
+ * Ownership and threading: a message has one owner at a time, and sending it transfers
+ * ownership. Messages to several nodes share their arrays by reference count, so the arrays must
+ * never be modified.
  */
 #pragma once
 
@@ -16,147 +17,195 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_MESSAGE_HELLO, /* -> meta: what the node is and remembers; aside; more: that is new */
-  /* id: an epoch; older ones are refused from now on, durably. With `force` it is the replica's
-   * generation, too: what it holds is believed */
+  /* Opens a session with a node. The reply has the node's metadata in `meta`. If a replica is in
+   * quarantine, `quarantine` gives the reason and `more` is TRUE if that just happened. */
+  QFS_MESSAGE_HELLO,
+  /* Makes the node promise durably to refuse epochs older than `id`. With `force`, which marks
+   * the replica's contents as usable, `id` also becomes the replica's generation number. */
   QFS_MESSAGE_PROMISE,
-  /* view; mark, settled, ceiling, numbers, rested, woken as SYNC: durable before the reply */
+  /* Stores `view` durably before the node replies. Also raises the same metadata fields as SYNC. */
   QFS_MESSAGE_VIEW,
-  QFS_MESSAGE_APPLY,  /* records (LWW; `force` replaces whatever is there) */
-  QFS_MESSAGE_CHUNKS, /* chunks */
-  QFS_MESSAGE_INTENT, /* id, records: the batch is durable as an intent, not visible */
-  /* id, records: apply these (the node's part); no records: remove the intent */
+  /* Stores `records`, where the newest version of a key wins. With `force`, each record replaces
+   * any stored version. */
+  QFS_MESSAGE_APPLY,
+  QFS_MESSAGE_CHUNKS, /* Stores the rows in `chunks`. */
+  /* Stores the `records` of a multi-key transaction as the intent `id`, without making them
+   * visible. */
+  QFS_MESSAGE_INTENT,
+  /* Applies `records`, which are this node's part of the intent `id`. Without records, removes
+   * the intent. */
   QFS_MESSAGE_COMMIT,
-  QFS_MESSAGE_DISCARD, /* chunks (data NULL): garbage; see QfsDiscard */
-  /* mark, settled, ceiling, numbers, rested, woken (0: leave each): all before is durable -> woken;
-   * with a mark also stats */
+  /* Removes the garbage chunk rows that `chunks` identifies, as selected by `discard`. */
+  QFS_MESSAGE_DISCARD,
+  /* Makes all earlier requests durable. Raises the node's `mark`, `settled`, `ceiling`,
+   * `numbers`, `rested` and `woken`, where 0 leaves a field unchanged. The reply has `woken`,
+   * and also `stats` if the request had a mark. */
   QFS_MESSAGE_SYNC,
-  QFS_MESSAGE_READ, /* key -> records[0] or none */
-  /* chunks[0] (object, index, version: exactly that row) -> chunks[0] or none */
+  /* Reads the record of `key`. The reply has it in records[0], or has no records. */
+  QFS_MESSAGE_READ,
+  /* Reads the chunk row with exactly the object, index and version of chunks[0]. The reply has
+   * it in chunks[0], or has no chunks. */
   QFS_MESSAGE_CHUNK_GET,
-  QFS_MESSAGE_SCAN_RECORDS, /* after_seq, key, limit -> records, more */
-  /* after_seq, chunks[0] or none, limit, with_data, with_count -> chunks, more, n_records,
-   * n_chunks */
+  /* Returns up to `limit` records in sequence-number order, starting after (after_seq, `key`).
+   * The reply sets `more` if others follow. */
+  QFS_MESSAGE_SCAN_RECORDS,
+  /* Returns up to `limit` chunk rows in sequence-number order, starting after after_seq and the
+   * optional chunks[0]. with_data includes their bytes, and with_count fills in n_records and
+   * n_chunks. The reply sets `more` if others follow. */
   QFS_MESSAGE_SCAN_CHUNKS,
-  QFS_MESSAGE_INTENTS, /* -> intents: array of QfsIntent */
-  /* key, records[0]: the row goes if it is this version, records[1] (or none) takes its place (node
-   * not in sync) */
+  QFS_MESSAGE_INTENTS, /* Returns all stored intents in `intents`. */
+  /* Removes the row of `key` if it is exactly the version in records[0], and stores the optional
+   * records[1] in its place. Sent to nodes that are not in sync. */
   QFS_MESSAGE_REMOVE,
-  /* everything but the metadata goes; mark becomes 0; once per incarnation -> id: epoch. With
-   * `quarantine` the replica is quarantined for that reason, not emptied */
+  /* Removes everything but the metadata and resets the node's mark to 0, at most once per
+   * incarnation. The reply has the epoch of the wipe in `id`. If `quarantine` gives a reason,
+   * the replica is quarantined instead of being emptied. */
   QFS_MESSAGE_WIPE,
-  QFS_MESSAGE_SCAN_TOMBSTONES, /* as SCAN_RECORDS, of tombstones only */
-  /* records (tombstones), after_seq: what is older than they, of operations up to after_seq, goes;
-   * with `force` the tombstones themselves, too */
+  QFS_MESSAGE_SCAN_TOMBSTONES, /* Like SCAN_RECORDS, but returns only tombstones. */
+  /* For each tombstone in `records`, removes an older version of its key whose sequence number
+   * is at most after_seq. With `force`, also removes a version equal to the tombstone. */
   QFS_MESSAGE_PURGE,
-  /* chunks[0] or none, limit -> chunks in the order of objects, without data; more */
+  /* Returns up to `limit` chunk rows without their data, in object order, starting after the
+   * optional chunks[0]. The reply sets `more` if others follow. */
   QFS_MESSAGE_LIST_CHUNKS,
-  QFS_MESSAGE_OBJECT_RECORDS, /* chunks (object) -> records that name any of them, without tails */
-  QFS_MESSAGE_PING,           /* -> stats */
-  /* key -> records[0] or none; or print and bad, if the row is bad; with chunks[0] the same of
-   * exactly that chunk row */
+  /* Returns the records, without inline data, that refer to any of the objects named in
+   * `chunks`. */
+  QFS_MESSAGE_OBJECT_RECORDS,
+  /* Checks that the node works. The reply has the replica's statistics in `stats`. */
+  QFS_MESSAGE_PING,
+  /* Reads the record of `key`, or the exact chunk row chunks[0] if one is given. If the row is
+   * corrupt, the reply describes it in `bad` and has its fingerprint in `print`. */
   QFS_MESSAGE_INSPECT,
-  /* key, print, records[0] or none: takes the place of the bad row that looks so -> more: it did;
-   * with chunks[0] (data NULL: none, with `force`: lost) the same of that chunk row, and without a
-   * print it takes the place if there is no such row */
+  /* Replaces the corrupt row of `key` whose fingerprint is `print` with records[0], or removes
+   * it if no record is given. The reply sets `more` if the row was replaced.
+   *
+   * With chunks[0], repairs that chunk row instead. A chunk without data removes the row or,
+   * with `force`, marks it as lost. Without a fingerprint, the chunk is stored if the row is
+   * missing.
+   */
   QFS_MESSAGE_REPAIR,
-  /* chunks[0] or none, limit: reads and verifies the chunk rows after it -> chunks[0]: the last one
-   * (data NULL) or none, bad_rows, limit: rows looked at, more */
+  /* Verifies the checksums of up to `limit` chunk rows after the optional chunks[0]. The reply
+   * has the last row, without data, in chunks[0], the corrupt rows in bad_rows and the number of
+   * rows examined in `limit`. It sets `more` if others follow. */
   QFS_MESSAGE_VERIFY,
-  /* rows after key (NULL: from the first) up to until (NULL: to the last), at most limit, of
-   * operations up to after_seq, that in_sync and replicas make it hold -> digests: sums, or with
-   * `holders` each row of that set; without, records: one of each directory, without data;
-   * bad_rows; limit: rows looked at; more: it got to `until` only. with_data: data is read and
-   * verified, too */
+  /* Computes range digests of up to `limit` records after `key` and up to `until`, where NULL
+   * means no bound. Only records up to sequence number after_seq count, and only if in_sync and
+   * `replicas` place them on this node. with_data also verifies their data.
+   *
+   * If `holders` is 0, the reply has one digest per replica set in `digests`, and one record
+   * without data from each directory in `records`. Otherwise it has one digest per row of that
+   * replica set. The reply also has the corrupt rows in bad_rows and the number of rows examined
+   * in `limit`. If it sets `more`, the node stopped at the reply's `until`.
+   */
   QFS_MESSAGE_DIGEST,
-  /* the same of the names of chunk rows after chunks[0] (object none: from the first) up to
-   * chunks[1] (or none: to the last) -> more: it got to chunks[0] only, where the rows of an index
-   * end. With `holders` all rows, of whatever operation */
+  /* Like DIGEST, but covers the identifiers of the chunk rows after chunks[0] and up to the
+   * optional chunks[1]. A chunks[0] without an object starts at the first row. If the reply sets
+   * `more`, the node stopped at the reply's chunks[0], after the last row of that chunk. If
+   * `holders` is set, rows of any sequence number count. */
   QFS_MESSAGE_DIGEST_CHUNKS,
-  QFS_MESSAGE_WAKE, /* woken -> woken */
-  /* rows after key up to until, at most limit -> records, without tails; more: it got to `until`
-   * only. Bad rows are left out */
+  /* Records that the store left the idle state at sequence number `woken`. The reply has the
+   * node's resulting value of `woken`. */
+  QFS_MESSAGE_WAKE,
+  /* Returns up to `limit` records after `key` and up to `until`, without inline data and
+   * skipping corrupt rows. If the reply sets `more`, the node stopped at the reply's `until`. */
   QFS_MESSAGE_WALK,
-  /* answered by whoever carries messages to the node, at once and without the node: its process is
-   * there, whatever its disk does */
+  /* Checks that the node is reachable. The transport answers at once without involving the node,
+   * so a slow disk does not delay the reply. */
   QFS_MESSAGE_HEARTBEAT,
   QFS_MESSAGE_TYPES,
 } QfsMessageType;
 
 typedef enum {
-  QFS_DISCARD_OBJECT,  /* all rows of the object */
-  QFS_DISCARD_OLDER,   /* rows of (object, index) older than version, from the message's `id` on */
-  QFS_DISCARD_VERSION, /* exactly that row */
+  QFS_DISCARD_OBJECT, /* Discards all rows of the object. */
+  /* Discards the rows of one chunk whose write numbers are at least the message's `id` and below
+   * the chunk's `version`. */
+  QFS_DISCARD_OLDER,
+  QFS_DISCARD_VERSION, /* Discards only the row with the given object, index and version. */
 } QfsDiscard;
 
 typedef struct {
   QfsMessageType type;
   gboolean is_reply;
-  guint node;          /* the node's end of the link, from 1 */
-  guint64 incarnation; /* of the node: replies of an earlier one are dropped */
-  guint64 epoch;       /* requests: refused with QFS_STALE when older than the node's promise */
-  /* APPLY: its record takes the place of a longer value, and is stored like a delete also where a
-   * disk is full */
+  guint node; /* Number (from 1) of the node that receives the request or sends the reply. */
+  /* Incarnation of the node. The coordinator drops replies from an earlier incarnation. */
+  guint64 incarnation;
+  /* Epoch of the request. A node that has promised a newer epoch replies QFS_STALE. */
+  guint64 epoch;
+  /* TRUE if the record of an APPLY replaces a larger value. Like a deletion, it is then stored
+   * even on a full disk. */
   gboolean makes_space;
-  /* APPLY: the operation of a patch that was sent right before and is not answered yet; 0: none. A
-   * node whose last chunk row is not that patch does nothing, and answers QFS_BUSY */
+  /* In an APPLY, the sequence number of an unanswered patch that was sent immediately before, or
+   * 0. If that patch is not the last chunk row that the node stored, the node does nothing and
+   * replies QFS_BUSY. */
   guint64 patch_seq;
-  /* requests: others have what it brings, or its chunks are stored: it may use space that is kept
-   * for that */
+  /* TRUE if other nodes already have the data of this request, or its chunks are already stored.
+   * The node may then use part of its reserved disk space. */
   gboolean is_overdue;
-  /* ... and never sent in a later one: what it does there is for nodes as this view sees them */
+  /* TRUE if the request is valid only under the current view. It is never resent with a later
+   * epoch. */
   gboolean of_epoch;
-  guint64 cookie;   /* pairs request and reply; 0: no reply wanted */
-  QfsStatus status; /* replies: QFS_OK, QFS_STALE (older epoch), QFS_IO, QFS_NO_SPACE */
-  char *reason;     /* replies with QFS_IO or QFS_NO_SPACE: for people */
+  guint64 cookie; /* Pairs a request with its reply. 0 means that no reply is wanted. */
+  /* Result in a reply: QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
+  QfsStatus status;
+  char *reason; /* Human-readable cause in a reply with QFS_IO or QFS_NO_SPACE. */
 
-  /* replies: the request was sent more than once, an earlier one may have worked */
+  /* TRUE in a reply if the request was sent more than once, so an earlier copy may have
+   * succeeded. */
   gboolean repeated;
-  gboolean corrupt; /* replies with QFS_IO: what is stored there is damaged */
-  char *quarantine; /* why what lies beside the replica was quarantined; NULL: nothing does */
-  /* replies with QFS_IO: only this row is, and the request changed nothing; or NULL */
+  gboolean corrupt; /* TRUE in a reply with QFS_IO if the node's stored data is corrupt. */
+  /* Reason why a replica of the node was, or is to be, quarantined. NULL if there is none. */
+  char *quarantine;
+  /* In a reply with QFS_IO, the corrupt row if only one row is affected, otherwise NULL. The
+   * request then changed nothing. */
   QfsBadRow *bad;
-  GPtrArray *digests;  /* QfsDigest: range_digest.h */
-  GPtrArray *bad_rows; /* QfsBadRow */
+  GPtrArray *digests;  /* Array of QfsDigest (range_digest.h). */
+  GPtrArray *bad_rows; /* Array of QfsBadRow, one for each corrupt row found. */
   char *until;
   QfsNodeSet in_sync, holders;
-  guint replicas; /* DIGEST: K */
-  guint64 print;  /* of a bad row: replica.h */
+  guint replicas; /* In a DIGEST request, the number of replicas per key. */
+  guint64 print;  /* Fingerprint that identifies the contents of a corrupt row (replica.h). */
 
-  GPtrArray *records; /* QfsRecord */
-  GPtrArray *chunks;  /* QfsChunk */
-  GPtrArray *intents; /* QfsIntent */
+  GPtrArray *records; /* Array of QfsRecord. */
+  GPtrArray *chunks;  /* Array of QfsChunk. */
+  GPtrArray *intents; /* Array of QfsIntent. */
   char *key;
   guint64 id;
   guint64 after_seq;
-  /* APPLY by recovery: of the operation that made the version; 0: as in the record */
+  /* In an APPLY sent by recovery, the sequence number of the operation that first wrote the
+   * version. 0 means that the record's own sequence number applies. */
   guint64 first_seq;
   guint limit;
   gboolean more;
   gboolean force, durable, with_data;
-  gboolean with_count; /* SCAN_CHUNKS: counts, too */
-  /* ... replies: rows of operations above after_seq, about; replica.h */
+  /* TRUE if a SCAN_CHUNKS request also asks for the numbers of remaining rows. */
+  gboolean with_count;
+  /* In a SCAN_CHUNKS reply, the approximate numbers of records and chunk rows with sequence
+   * numbers above after_seq. */
   guint64 n_records, n_chunks;
   QfsDiscard discard;
   guint64 mark, settled, ceiling, numbers, max_seq;
-  /* replies: `woken` as the node knows it; with `durable` it is on stable storage */
+  /* Sequence numbers at which the store entered and left the idle state. A reply has the node's
+   * value of `woken`, and sets `durable` if that value is on stable storage. */
   guint64 rested, woken;
   QfsView *view;
   QfsNodeMeta *meta;
   QfsReplicaStats stats;
 } QfsMessage;
 
+/* Allocates an empty request of the given type for `node`. */
 QfsMessage *qfs_message_new(QfsMessageType type, guint node);
-/* A reply to `request`: type, node, incarnation, cookie taken over; QFS_OK. */
+/* Allocates a QFS_OK reply with the type, node, incarnation, epoch and cookie of `request`. */
 QfsMessage *qfs_message_new_reply(const QfsMessage *request);
-/* Same content (arrays shared), for another node. */
+/* Returns a copy of `message` addressed to `node`. The copy shares the arrays of the original. */
 QfsMessage *qfs_message_copy(const QfsMessage *message, guint node);
-void qfs_message_free(QfsMessage *message);        /* accepts NULL */
-gsize qfs_message_size(const QfsMessage *message); /* bytes of payload, for back-pressure */
+void qfs_message_free(QfsMessage *message); /* Frees the message. Accepts NULL. */
+/* Returns the approximate size of the message and its payload in bytes, for flow control. */
+gsize qfs_message_size(const QfsMessage *message);
+/* Returns the name of a message type as a static string. */
 const char *qfs_message_type_name(QfsMessageType type);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMessage, qfs_message_free)
 
-GPtrArray *qfs_records_new(void); /* array that unrefs its QfsRecord elements */
-GPtrArray *qfs_chunks_new(void);  /* array that frees its QfsChunk elements */
+GPtrArray *qfs_records_new(void); /* Returns an empty array that unrefs its QfsRecord elements. */
+GPtrArray *qfs_chunks_new(void);  /* Returns an empty array that frees its QfsChunk elements. */
 
 G_END_DECLS

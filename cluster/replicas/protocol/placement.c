@@ -1,7 +1,9 @@
+/* placement.c - chooses the replicas of a key by rendezvous hashing. */
 #include "cluster/replicas/protocol/placement.h"
 #include "storage/broken.h"
 
-/* Finaliser of SplitMix64 (Steele, Lea, Flood 2014): every input bit reaches every output bit. */
+/* The finalizer of SplitMix64 (Steele, Lea, Flood 2014). Every input bit affects every output
+ * bit. */
 static guint64 mix(guint64 x) {
   x += G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
   x = (x ^ (x >> 30)) * G_GUINT64_CONSTANT(0xbf58476d1ce4e5b9);

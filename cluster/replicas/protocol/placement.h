@@ -1,9 +1,13 @@
-/* placement.h - which nodes hold a key: rendezvous (highest random weight) hashing.
+/* placement.h - chooses the nodes that store a key, by rendezvous (highest random weight)
+ * hashing.
  *
- * Source: Thaler, Ravishankar, "Using Name-Based Mappings to Increase Hit Rates", 1998. Every node
- * gets a weight for the key's hash; the nodes in order of weight are the key's rendezvous order.
- * Taking a node out of a set moves only the keys it held; nobody else's keys move.
- * Pure functions, any thread.
+ * Each node gets a pseudo-random weight from the key's hash. The nodes sorted by descending
+ * weight are the key's rendezvous order. Removing a node from a set moves only the keys that
+ * this node stored.
+ *
+ * Source: Thaler, Ravishankar, "Using Name-Based Mappings to Increase Hit Rates", 1998.
+ *
+ * All functions are pure, cannot fail and may be called from any thread.
  */
 #pragma once
 
@@ -17,14 +21,15 @@ static inline guint qfs_set_size(QfsNodeSet set) {
 static inline gboolean qfs_set_has(QfsNodeSet set, guint node) {
   return (set & QFS_NODE_BIT(node)) != 0;
 }
+/* Returns the set of the nodes 1 to `nodes`. */
 static inline QfsNodeSet qfs_set_all(guint nodes) {
   return nodes == 64 ? ~G_GUINT64_CONSTANT(0) : (G_GUINT64_CONSTANT(1) << nodes) - 1;
 }
 
-/* Holders: the first `replicas` nodes of `among` in the rendezvous order of `hash`; all of
- * `among` when it has fewer. */
+/* Returns the replicas of a key, which are the first `replicas` nodes of `among` in the
+ * rendezvous order of `hash`. Returns all of `among` if it has fewer nodes. */
 QfsNodeSet qfs_placement_holders(guint64 hash, QfsNodeSet among, guint replicas);
 
-/* Writes the nodes of `among` in rendezvous order to `out` (space for QFS_NODES_MAX); returns how
- * many. */
+/* Writes the nodes of `among` to `out` in rendezvous order and returns their number. `out` must
+ * have space for QFS_NODES_MAX elements. */
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);

@@ -1,4 +1,4 @@
-/* range_digest.c - see range_digest.h: sums of rows. No state. */
+/* range_digest.c - computes and compares the digests of ranges of rows. It keeps no state. */
 #include "cluster/replicas/protocol/range_digest.h"
 
 #include "cluster/replicas/protocol/placement.h"
@@ -37,7 +37,7 @@ void qfs_digests_add(GPtrArray *digests, QfsNodeSet holders, guint64 digest) {
   sum->count++;
 }
 
-/* ---- comparing ---- */
+/* ---- Comparing digests ---- */
 
 static gboolean same_sum(const QfsDigest *a, const QfsDigest *b) {
   if (a == NULL || b == NULL)
@@ -76,10 +76,10 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) 
   }
 }
 
-/* ---- what a node answers ---- */
+/* ---- Computing a node's reply ---- */
 
-/* Adds a row, if the node has to hold it and the request asks for it; `one`: what tells it from
- * others, taken over. */
+/* Adds a row to the reply if this node is one of the row's replicas and the request covers the
+ * row. Takes ownership of `one`, which identifies the row. */
 static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, guint64 hash,
                     guint64 digest, QfsDigest *one) {
   const QfsNodeSet holders = qfs_placement_holders(hash, request->in_sync, request->replicas);
@@ -101,7 +101,8 @@ static void begin_reply(QfsMessage *reply) {
   reply->digests = qfs_digests_new();
 }
 
-/* One of each directory that something is in, without its data. */
+/* Adds to the reply one existing record, without data, from each directory that `records`
+ * covers. */
 static void add_children(QfsMessage *reply, const GPtrArray *records) {
   const char *last = NULL;
   gsize last_len = 0;
@@ -168,8 +169,8 @@ guint qfs_chunks_whole_groups(GPtrArray *rows, gboolean more) {
   return n;
 }
 
-/* A row never changes, and its checksum tells whether it is what its name says: so names are
- * enough. */
+/* Returns a hash of the row's identifier. The data need not be hashed, because a chunk row never
+ * changes and its checksum already proves that the data matches the identifier. */
 static guint64 name_digest(const QfsChunk *chunk) {
   const guint64 words[] = {chunk->object.placement, chunk->object.unique, chunk->index,
                            chunk->version};
@@ -184,7 +185,8 @@ gboolean qfs_digest_chunks(QfsReplica *replica, guint number, const QfsMessage *
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   guint n = 0;
   begin_reply(reply);
-  /* one index may have more rows than that */
+  /* One chunk may have more rows than the limit, so double the limit until all rows of a chunk
+   * fit. */
   for (guint limit = request->limit; n == 0; limit *= 2) {
     g_ptr_array_set_size(rows, 0);
     g_ptr_array_set_size(reply->bad_rows, 0);

@@ -1,8 +1,12 @@
-/* range_digest.h - digests of ranges of rows: what a node computes, and how it is carried. Shared
- * by node.c and compare_range.c.
+/* range_digest.h - digests of ranges of rows, which a scrub uses to compare replicas.
  *
- * A node sums up its rows of a range by the set of nodes that has to hold them: who holds the same
- * keys, or objects, must come to the same sum, whatever else each holds. Pure functions.
+ * A node groups the rows of a range by the set of nodes that must store them, and computes one
+ * digest per set. All members of a set must arrive at the same digest, whatever other rows each
+ * has. Nodes compute the digests (handlers.c), and the coordinator compares them
+ * (compare_range.c).
+ *
+ * The functions keep no state and may be called from any thread. Only qfs_digest_records and
+ * qfs_digest_chunks block, and they report storage failures through GError.
  */
 #pragma once
 
@@ -10,36 +14,42 @@
 
 G_BEGIN_DECLS
 
-/* All rows of one set of holders, or one row. */
+/* The digest of all rows in a range that have the same replica set, or the digest of a single
+ * row. */
 typedef struct {
   QfsNodeSet holders;
-  guint64 digest; /* XOR over the rows: so no order matters */
+  guint64 digest; /* XOR of the hashes of the rows, which does not depend on their order. */
   guint64 count;
-  char *key;      /* of one record */
-  QfsChunk chunk; /* of one chunk row: its name */
+  char *key;      /* The key, if this is the digest of a single record. */
+  QfsChunk chunk; /* The row's identifier, if this is the digest of a single chunk row. */
 } QfsDigest;
-void qfs_digest_free(QfsDigest *digest); /* accepts NULL */
-GPtrArray *qfs_digests_new(void);        /* array that frees its QfsDigest elements */
+void qfs_digest_free(QfsDigest *digest); /* Frees the digest. Accepts NULL. */
+GPtrArray *qfs_digests_new(void); /* Returns an empty array that frees its QfsDigest elements. */
 
-/* Adds a row that `holders` have to hold. Sums are few: a linear search. */
+/* Adds the hash of one row to the digest of the replica set `holders`. The search is linear,
+ * because there are few sets. */
 void qfs_digests_add(GPtrArray *digests, QfsNodeSet holders, guint64 digest);
-/* The sum of `holders`, or NULL. */
+/* Returns the digest of the replica set `holders`, or NULL. The array keeps ownership. */
 const QfsDigest *qfs_digests_find(const GPtrArray *digests, QfsNodeSet holders);
-/* Adds to `out` (element-type QfsNodeSet) the sets of holders whose members among `nodes` come to
- * different sums. sums[node]: that node's, or NULL. */
+/* Appends to `out`, an array of QfsNodeSet, each replica set whose members within `nodes` have
+ * different digests. sums[node] is the array of digests from that node, or NULL. */
 void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out);
 
-/* Rows of one index of one object belong together. */
+/* Returns TRUE if both rows belong to the same chunk, that is, to the same object and index. */
 gboolean qfs_chunk_same_group(const QfsChunk *a, const QfsChunk *b);
-/* Of such a group a version reads its newest whole row, and its patches above that. Ask of
- * the rows from the newest down. *is_covered begins as FALSE; that whole row makes it TRUE. */
+/* Returns TRUE if `version` reads `row`. A version reads its newest whole row of a chunk and its
+ * patches above that row. Call this for the rows of one chunk from newest to oldest, with
+ * *is_covered initially FALSE. The whole row sets *is_covered to TRUE. */
 gboolean qfs_chunk_is_read_by(const QfsChunk *row, const QfsRecord *version, gboolean *is_covered);
-/* How many of `rows`, which are in order, make whole groups, when there are more after them? */
+/* Returns how many of the sorted `rows` belong to chunks whose rows are all present. If `more`
+ * says that further rows follow, the rows of the last chunk are not counted. */
 guint qfs_chunks_whole_groups(GPtrArray *rows, gboolean more);
 
-/* What node `number` answers to DIGEST and DIGEST_CHUNKS. */
+/* Fills in the reply of node `number` to a DIGEST request. Returns FALSE on a storage error. */
 gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage *request,
                             QfsMessage *reply, GError **error);
+/* Fills in the reply of node `number` to a DIGEST_CHUNKS request. Returns FALSE on a storage
+ * error. */
 gboolean qfs_digest_chunks(QfsReplica *replica, guint number, const QfsMessage *request,
                            QfsMessage *reply, GError **error);
 

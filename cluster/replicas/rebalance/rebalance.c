@@ -1,23 +1,23 @@
-/* rebalance.c - gives nodes what they will have to hold, before anybody relies on it.
+/* rebalance.c - copies data to its future replicas before a new view relies on them.
  *
- * A move has a target: a part of the in-sync set, and a number of replicas. Everything goes to the
- * target's holders while the present placement stays in charge: writes on their way go to both and
- * count as complete only with both (replicated_write.c), and what was there before is copied in
- * pages by the first of those who certainly have it, the base holders that are in sync. When the
- * copies are durable one view switches to the target, as in-sync set and base set. Two reasons to
- * move:
+ * A rebalance has a target, which is a subset of the in-sync set and a number of replicas. The
+ * current placement stays in effect while the data is copied. New writes go to both the current
+ * and the future replicas, and are complete only when both have them (replicated_write.c).
+ * Existing rows are copied page by page from the first of the in-sync nodes that are their
+ * replicas in the base set. When the copies are durable, one view makes the target both the
+ * in-sync set and the base set.
  *
- *   Taking over. The in-sync set has become smaller than the base set: it is the target, with as
- *   many replicas. Done only where K-1 is less than the minority of N that may fail one after
- *   another: with more replicas every key keeps a holder anyway; and for nodes that were evicted
- *   (evict.c).
- *   Another K, or a smaller N (resize.c): the target is the in-sync set without the nodes that are
- *   to go.
+ * There are two reasons for a rebalance:
+ * - Takeover. The in-sync set has become smaller than the base set, and is itself the target.
+ *   This is done after an eviction (evict.c), and if K-1 is less than the minority of nodes that
+ *   may fail one after another. With a larger K, every key keeps a replica anyway.
+ * - Resize (resize.c). K changes or N shrinks, and the target is the in-sync set without the
+ *   nodes that are leaving.
  *
- * A change of the in-sync set begins the move anew. Nothing of a move is remembered over a restart
- * but what was copied: a node that has a row already writes nothing. Rows that turn out to be in
- * the wrong place are removed later (remove_strays.c), which is why the view must say that there
- * may be strays before a move begins. Cost: a scan of every in-sync node, and the copies.
+ * A change of the in-sync set restarts the rebalance. So does a restart of the daemon, but a
+ * node does not rewrite rows that it already has. Rows that end up on the wrong nodes are
+ * removed later (remove_strays.c), so the view must record that strays may exist before copying
+ * begins. A rebalance costs one scan of every in-sync node, plus the copies.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -29,16 +29,20 @@
 struct QfsRebalance {
   guint64 id;
   QfsMoveTarget target;
-  QfsNodeSet set, sources; /* The in-sync set, and those of it that are still to be scanned */
+  /* The in-sync set when the rebalance began, and its nodes that remain to be scanned. */
+  QfsNodeSet set, sources;
   guint source;
-  gboolean records; /* chunks come first */
+  /* FALSE while chunks are copied, and TRUE in the second pass, which copies records. */
+  gboolean records;
   gboolean more, done;
   guint64 at_seq;
   char *at_key;
   QfsChunk *at_chunk;
-  GPtrArray *deferred[QFS_NODES_MAX + 1]; /* for each node, or NULL: deferred_copies.c */
+  /* For each node, the records held back until the writes they depend on are stored
+   * (deferred_copies.c), or NULL. */
+  GPtrArray *deferred[QFS_NODES_MAX + 1];
   guint left;
-  guint64 round; /* of settling that makes the copies durable */
+  guint64 round; /* Identifier of the sync round that makes the copies durable. */
 };
 
 static void rebalance_step(QfsCoordinator *c);
@@ -49,7 +53,8 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   if (r == NULL)
     return;
   c->rebalance.run = NULL;
-  c->joiner_lost = c->view_dirty = TRUE; /* writes waited for holders that are not to come */
+  /* Re-examine the writes that were waiting for the future replicas of this rebalance. */
+  c->joiner_lost = c->view_dirty = TRUE;
   g_free(r->at_key);
   qfs_chunk_free(r->at_chunk);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
@@ -61,15 +66,17 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   g_free(r);
 }
 
-/* The move that a callback belongs to, or NULL. Frees `data`. */
+/* Returns the rebalance that the ticket `data` belongs to, or NULL if it has ended. Frees the
+ * ticket. */
 static QfsRebalance *rebalance_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   return c->rebalance.run != NULL && c->rebalance.run->id == id ? c->rebalance.run : NULL;
 }
 
-/* The nodes that lack what `source` is to give them. */
+/* Returns the nodes to which the node being scanned must copy a row with this hash. */
 static QfsNodeSet takers(QfsCoordinator *c, const QfsRebalance *r, guint64 hash) {
-  if (qfs_is_lost(c, hash)) /* the newest that anybody happens to have */
+  /* All replicas of the key are lost, so every node sends its version and the newest wins. */
+  if (qfs_is_lost(c, hash))
     return qfs_rebalance_holders(c, hash) & ~QFS_NODE_BIT(r->source);
   QfsNodeSet have = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & r->set;
   if (qfs_pick(c, hash, have) != r->source)
@@ -82,8 +89,8 @@ QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash) {
   return r != NULL ? qfs_placement_holders(hash, r->target.set, r->target.replicas) : 0;
 }
 
-/* Not at once: what stopped it may be a bad row, which is repaired when all is settled, and a move
- * keeps that from ending. */
+/* Stops the rebalance and retries it after a delay. The cause may be a corrupt row, which is
+ * repaired only when all writes are durable, and a running rebalance would prevent that. */
 static void begin_later(QfsCoordinator *c) {
   qfs_rebalance_stop(c);
   c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
@@ -104,8 +111,8 @@ static void given(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     rebalance_step(c);
 }
 
-/* A value whose chunks are lost: TRUE, and it is not to be spread. What else is known of its key
- * stays known. */
+/* Returns TRUE if all replicas of the record's chunks are lost. Such a record must not be
+ * copied, although other versions of its key remain valid. */
 static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
   return !qfs_object_is_none(record->object) && qfs_is_lost(c, record->object.placement);
 }
@@ -123,20 +130,23 @@ static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpo
   }
   if (r == NULL || r->id != request->mark)
     return;
-  if (status != QFS_OK) { /* the whole round again */
+  if (status != QFS_OK) { /* The removal failed, so the whole rebalance must be repeated. */
     begin_later(c);
   } else if (--r->left == 0) {
     rebalance_step(c);
   }
 }
 
-/* FALSE: the move ended meanwhile. */
+/* Starts to delete the keys whose values are lost. Returns FALSE if the rebalance has ended in
+ * the meantime. */
 static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *records) {
   guint64 id = r->id;
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
     QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, record->key, NULL, NULL);
-    request->flags = QFS_REMOVE_TIMESTAMP; /* it wins over this version, and over no later one */
+    /* With the record's own timestamp, the tombstone wins over this version but over no later
+     * one. */
+    request->flags = QFS_REMOVE_TIMESTAMP;
     request->timestamp = record->timestamp;
     request->mark = id;
     r->left++;
@@ -147,15 +157,17 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
   return TRUE;
 }
 
-/* An ordinary removal needs holders of the key, and a write quorum. The evicted nodes would make
- * one, but they return only after this move. */
+/* Returns TRUE if the key can be deleted by an ordinary request, which needs a replica of the
+ * key and a write quorum. The evicted nodes could complete the quorum, but they rejoin only
+ * after this rebalance. */
 static gboolean is_removable(const QfsCoordinator *c, guint64 hash) {
   return !qfs_is_lost(c, hash) &&
          (qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c)) ||
           BROKEN(lost_value_awaits_quorum));
 }
 
-/* Else nobody is asked: the tombstone goes the way of the version. */
+/* Returns a new reference to the record to copy. For a lost value that an ordinary request
+ * cannot delete, returns a tombstone, which is copied in the value's place. */
 static QfsRecord *what_to_give(QfsCoordinator *c, QfsRecord *record) {
   if (!is_lost_value(c, record))
     return qfs_record_ref(record);
@@ -185,7 +197,7 @@ static void give(QfsCoordinator *c, QfsRebalance *r, QfsMessage **messages, GPtr
     rebalance_step(c);
 }
 
-/* TRUE: not yet. */
+/* Returns TRUE if the copy of `record` to `node` must wait, and then queues it for later. */
 static gboolean hold(QfsCoordinator *c, QfsRebalance *r, guint node, QfsRecord *record) {
   if (r->deferred[node] == NULL)
     r->deferred[node] = qfs_records_new();
@@ -226,7 +238,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
     QfsChunk *chunk = r->records ? NULL : rows->pdata[i];
     guint64 hash = record != NULL ? qfs_key_hash(record->key) : chunk->object.placement;
     if (chunk != NULL && qfs_is_lost(c, hash))
-      continue; /* it may be a part of a whole that is lost */
+      continue; /* Skip the chunk, because it may be only a fragment of a value that is lost. */
     gboolean own = record != NULL && is_lost_value(c, record);
     if (own && is_removable(c, hash)) {
       g_ptr_array_add(lost, qfs_record_ref(record));
@@ -288,7 +300,8 @@ static void rebalance_step(QfsCoordinator *c) {
     give_held(c, r);
     return;
   }
-  if (r->source == 0) { /* a round of settling makes it durable; then the view may say so */
+  /* Everything is copied. A sync round must make the copies durable before the view can switch. */
+  if (r->source == 0) {
     r->done = TRUE;
     r->round = c->settle.id + 1;
     qfs_settle_now(c);
@@ -308,9 +321,10 @@ static void rebalance_step(QfsCoordinator *c) {
   qfs_rpc_send(c, peer, message, scanned, qfs_ticket_new(r->id));
 }
 
-/* ---- when ---- */
+/* ---- Deciding when to rebalance ---- */
 
-/* Who is away would be missed if others failed in their turn. */
+/* Returns TRUE if the in-sync nodes should take over the keys of unavailable nodes, because
+ * those nodes were evicted or further failures could leave a key without a replica. */
 static gboolean takes_over(const QfsCoordinator *c) {
   guint minority = (qfs_view_nodes(c) - 1) / 2;
   gboolean few = qfs_replicas(c) > 1 && qfs_replicas(c) - 1 < minority;
@@ -350,7 +364,8 @@ guint qfs_rebalance_progress(const QfsCoordinator *c) {
     return 0;
   if (r->done)
     return 99;
-  /* By nodes scanned, and the share of the operations of the one that is being scanned. */
+  /* Estimate the progress from the number of nodes scanned and the scan position on the current
+   * node. */
   guint all = 2 * qfs_set_size(r->set);
   guint left = qfs_set_size(r->sources) + (r->records ? 0 : qfs_set_size(r->set)) + 1;
   gdouble page = c->last_seq > 0 ? (gdouble)r->at_seq / (gdouble)c->last_seq : 0;
@@ -361,12 +376,14 @@ static gboolean may_begin(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->blocked)
     return FALSE;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED), known = qfs_peers_in(c, PEER_KNOWN);
-  if (qfs_has_lost(c)) /* then whoever is to be wiped waits for us (catchup.c) */
+  /* If keys are lost, nodes that must be wiped wait for this rebalance (catchup.c), so it must
+   * not wait for them. */
+  if (qfs_has_lost(c))
     known &= c->view.base & ~qfs_evicted(c);
   if ((c->view.in_sync & ~trusted) != 0 || qfs_peers_in(c, PEER_JOINING) != 0 ||
       ((known & qfs_view_all(c)) != 0 && !qfs_has_lost(c)))
-    /* who is coming is waited for: its coming changes the in-sync set; but see catchup.c on lost
-     * keys */
+    /* Wait for nodes that are about to join, because they will change the in-sync set. The
+     * exception is when keys are lost (catchup.c). */
     return FALSE;
   gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
@@ -379,8 +396,9 @@ static gboolean may_begin(QfsCoordinator *c) {
     qfs_wake_at(c, earliest_us);
     return FALSE;
   }
-  /* A crash must not leave rows in wrong places that nobody knows of; and a late copy of what
-   * removed rows from other nodes than the owners must not take what is given to these now. */
+  /* A new view is needed first. It records that stray rows may exist, so that they are not
+   * forgotten after a crash. Its new epoch also keeps a delayed request of an earlier stray
+   * removal from deleting the rows that are copied now. */
   if (c->view.no_strays_up_to != 0 || c->strays.removing_epoch == c->view.epoch) {
     c->strays.are_expected = c->view_dirty = TRUE;
     return FALSE;
@@ -389,7 +407,8 @@ static gboolean may_begin(QfsCoordinator *c) {
 }
 
 static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
-  static guint64 ids; /* only compared for equality */
+  /* Rebalance identifiers are only compared for equality, so all stores can share one counter. */
+  static guint64 ids;
   QfsRebalance *r = g_new0(QfsRebalance, 1);
   r->id = ++ids;
   r->target = *target;
@@ -400,7 +419,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
             target->replicas);
   else
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the nodes that are up take over from those that are away");
-  qfs_writes_revive(c); /* what is not settled yet goes to the coming holders, too */
+  qfs_writes_revive(c); /* Send the writes that are not yet durable to the future replicas too. */
   qfs_writes_dispatch(c);
   if (BROKEN(resize_switch_without_move))
     r->done = TRUE;

@@ -1,5 +1,13 @@
-/* rebalance.h - data on the move, and what may go: rebalance.c, resize.c, remove_strays.c, evict.c,
- * cluster/replicas/gc/tombstones.c. */
+/* rebalance.h - background work that moves or removes data.
+ *
+ * This header covers rebalancing (rebalance.c), resizing (resize.c), the removal of stray rows
+ * (remove_strays.c), eviction (membership/evict.c) and the garbage collection of tombstones
+ * (gc/tombstones.c).
+ *
+ * The placement of keys changes only after the copies on their new replicas are durable. At most
+ * one job of each kind runs at a time, and a job that fails is stopped and started again later.
+ * All functions run inside the coordinator's events and never block.
+ */
 #pragma once
 
 #include "cluster/replicas/coordinator_types.h"
@@ -7,60 +15,89 @@
 
 G_BEGIN_DECLS
 
-/* Where a move leads: `set` becomes the in-sync set and the base set, with this N and K. */
+/* The target of a rebalance. When it completes, `set` becomes the in-sync set and the base set,
+ * with these numbers of nodes and replicas. */
 typedef struct {
   QfsNodeSet set;
   guint nodes, replicas;
 } QfsMoveTarget;
 
+/* Starts, continues or stops a rebalance as the current view requires. */
 void qfs_rebalance_consider(QfsCoordinator *c);
+/* Ends the rebalance in progress, if any. Rows that were already copied stay in place. */
 void qfs_rebalance_stop(QfsCoordinator *c);
-gboolean qfs_rebalance_is_due(const QfsCoordinator *c); /* to be done or under way */
-/* the view may switch */
+/* Returns TRUE if a rebalance should start or is in progress. */
+gboolean qfs_rebalance_is_due(const QfsCoordinator *c);
+/* Returns TRUE if all copies are durable, so that the view may switch to *out_target. */
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
+/* Returns the estimated progress of the rebalance in percent, from 0 to 99. */
 guint qfs_rebalance_progress(const QfsCoordinator *c);
-/* who is to hold it; 0: no move */
+/* Returns the replicas that the key with this hash will have after the rebalance, or 0 if none
+ * is running. */
 QfsNodeSet qfs_rebalance_holders(const QfsCoordinator *c, guint64 hash);
 
+/* Starts and removes nodes as the requested resize needs, and reports its completion. */
 void qfs_resize_consider(QfsCoordinator *c);
+/* Returns TRUE if no resize was requested, or it is complete and the surplus nodes are removed. */
 gboolean qfs_resize_is_over(const QfsCoordinator *c);
-gboolean qfs_resize_grows(const QfsCoordinator *c); /* the view may take the greater N */
-/* new nodes are to get the next view first */
+/* Returns TRUE if the next view may increase the number of nodes. */
+gboolean qfs_resize_grows(const QfsCoordinator *c);
+/* Returns TRUE if new nodes must first store a view before the number of nodes can increase. */
 gboolean qfs_resize_introduces(const QfsCoordinator *c);
-/* FALSE: nothing to be moved now */
+/* Sets *out to the target of the rebalance that the resize needs. Returns FALSE if no data is to
+ * be moved now. */
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
-/* the next view says that they are unusable */
+/* Returns TRUE if a new view is needed to mark the leaving nodes as unusable. */
 gboolean qfs_resize_marks_leavers(const QfsCoordinator *c);
+/* Returns the estimated progress of the resize's current step in percent. */
 guint qfs_resize_progress(const QfsCoordinator *c);
-/* What it waits for, newly allocated; NULL: it goes on. */
+/* Returns a newly allocated description of what the resize waits for, or NULL if it is not
+ * waiting. */
 char *qfs_resize_reason(const QfsCoordinator *c);
 
+/* Starts a removal of stray rows if one is due, and stops one that the view no longer allows. */
 void qfs_strays_consider(QfsCoordinator *c);
+/* Ends the removal of stray rows in progress, if any. */
 void qfs_strays_stop(QfsCoordinator *c);
 
-/* ---- evicted nodes: evict.c ---- */
+/* ---- Eviction (membership/evict.c) ---- */
 
+/* Returns the nodes that were evicted and are not in sync again yet. */
 QfsNodeSet qfs_evicted(const QfsCoordinator *c);
-QfsNodeSet qfs_evicted_away(const QfsCoordinator *c); /* of these, the ones that are closed */
-/* Has the operator accepted the loss of what only these nodes have? */
+/* Returns the evicted nodes that are closed and have not been restarted. */
+QfsNodeSet qfs_evicted_away(const QfsCoordinator *c);
+/* Returns TRUE if all nodes in `missing` are evicted, so that the operator has accepted the loss
+ * of data that only they have. */
 gboolean qfs_is_given_up(const QfsCoordinator *c, QfsNodeSet missing);
-/* Have some keys, or has this one, lost all holders? */
+/* Returns TRUE if so many nodes are evicted that some keys have lost all their replicas. */
 gboolean qfs_has_lost(const QfsCoordinator *c);
+/* Returns TRUE if all replicas of the key with this hash are evicted. */
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash);
-void qfs_evict_strays(QfsCoordinator *c); /* before the view that says that others took over */
-gboolean qfs_evictions_are_remembered(const QfsCoordinator *c); /* by the view */
-/* QFS_OK: decided, the node is to be closed */
+/* If keys have lost all their replicas, treats every out-of-sync node as evicted. Call before
+ * proposing the view in which the other nodes take over. */
+void qfs_evict_strays(QfsCoordinator *c);
+/* Returns TRUE if no eviction needs a new view to record it. */
+gboolean qfs_evictions_are_remembered(const QfsCoordinator *c);
+/* Evicts a node. After QFS_OK, the caller must close the node. Returns QFS_BUSY if the node is
+ * in use, and QFS_INVALID if no other node with data is up. */
 QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer);
+/* Returns TRUE once the eviction of the node has taken effect, so that the command can be
+ * answered. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer);
 
-/* ---- tombstones: cluster/replicas/gc/tombstones.c ---- */
+/* ---- Garbage collection of tombstones (gc/tombstones.c) ---- */
 
+/* Starts a collection of tombstones if one is due and allowed. */
 void qfs_tombstone_gc_consider(QfsCoordinator *c);
+/* Ends the collection of tombstones in progress, if any. */
 void qfs_tombstone_gc_stop(QfsCoordinator *c);
-/* Every node is in sync or given up, and nothing moves. */
+/* Returns TRUE if tombstones may be collected, because every node is in sync or evicted and no
+ * data is being moved. */
 gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c);
-/* What collecting tombstones waits for, newly allocated; NULL: for nothing but its time. */
+/* Returns a newly allocated description of what the collection of tombstones waits for, or NULL
+ * if it only waits for its scheduled time. */
 char *qfs_tombstone_gc_reason(const QfsCoordinator *c);
+/* Serves an operator's request (QFS_REQUEST_GC) to collect garbage now. */
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request);
 
 G_END_DECLS

@@ -1,10 +1,13 @@
-/* remove_strays.c - removes rows from nodes that do not own them.
+/* remove_strays.c - removes rows from nodes that are not their replicas.
  *
- * A key's owners are its holders among all nodes of the view, K. Others have rows of it from a time
- * as stand-in, or from before N or K changed. When every node is in sync and nothing moves, what
- * the owners have on stable storage goes elsewhere. The view remembers up to which operation there
- * can be no such rows (QfsView.no_strays_up_to), so that what is looked at is what was written
- * since a node went away; everything, after a move or after a node was filled anew.
+ * The owners of a key are its K replicas when all nodes of the view are in sync. Another node
+ * may have stray rows of the key because it was a stand-in, or because N or K has changed. When
+ * every node is in sync and no data is moving, the strays of writes that are durable on their
+ * owners are removed.
+ *
+ * The view records the sequence number up to which no strays can exist
+ * (QfsView.no_strays_up_to). A removal therefore normally scans only the rows written since a
+ * node became unavailable. After a rebalance or a rebuild, it scans all rows.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -13,10 +16,11 @@
 
 struct QfsStrayRemoval {
   guint64 id;
-  guint64 epoch;    /* of the view that it is for */
-  guint64 up_to;    /* operations to look at */
-  guint node;       /* being looked at */
-  gboolean records; /* after its chunks */
+  guint64 epoch; /* Epoch of the view under which this removal is valid. */
+  guint64 up_to; /* Highest sequence number that this removal examines. */
+  guint node;    /* The node that is being scanned. */
+  /* FALSE while the node's chunks are scanned, and TRUE afterwards for its records. */
+  gboolean records;
   gboolean more;
   guint64 at_seq;
   char *at_key;
@@ -41,7 +45,8 @@ static QfsStrayRemoval *removal_of_ticket(QfsCoordinator *c, gpointer data) {
   return c->strays.run != NULL && c->strays.run->id == id ? c->strays.run : NULL;
 }
 
-/* FALSE: the run has ended; another one begins anew. */
+/* Returns TRUE if the removal may continue after this reply. Otherwise it has been stopped, and
+ * a later one starts from the beginning. */
 static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->strays.run->id;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
@@ -127,7 +132,7 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
             "%" G_GUINT64_FORMAT " rows were removed from nodes that do not own them", t->removed);
   c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
-  c->view_dirty = TRUE; /* the next view says so */
+  c->view_dirty = TRUE; /* The next view records that no stray rows remain. */
   qfs_strays_stop(c);
 }
 
@@ -169,14 +174,15 @@ static void strays_step(QfsCoordinator *c) {
 }
 
 void qfs_strays_consider(QfsCoordinator *c) {
-  static guint64 ids; /* only compared for equality */
-  /* Also once a move has begun: what it gives to the coming owners would be removed by what was
-   * found before. */
+  /* Removal identifiers are only compared for equality, so all stores can share one counter. */
+  static guint64 ids;
+  /* Stop the removal if the view changes or a rebalance begins. Its earlier scan results could
+   * otherwise delete rows that the rebalance copies to their future replicas. */
   if (c->strays.run != NULL && (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
                                 (!qfs_strays_are_due(c) && !BROKEN(tidy_while_moving))))
     qfs_strays_stop(c);
-  /* What stand-ins were sent before they ceased to be some must be settled: only then do the owners
-   * have it. */
+  /* Wait until the writes that went to stand-in nodes are durable, because only then are they
+   * certain to be on their usual replicas. */
   if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable ||
       c->strays.done_epoch == c->view.epoch ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 || c->settle.told < c->set_after)

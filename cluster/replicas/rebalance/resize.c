@@ -1,27 +1,28 @@
-/* resize.c - another number of nodes or replicas than the view in force has.
+/* resize.c - changes the number of nodes (N) or of replicas per key (K).
  *
- * Steps, each of them one view that a majority remembers; a restart at any moment goes on from
- * there:
- *   1. More nodes: they get to know the view in force; then a view with the greater N. The new
- *      nodes are unusable at first, and join like any node that is rebuilt from its peers
- *      (catchup.c).
- *   2. Another K, or fewer nodes: the rebalance gives everything to those who will hold it, then a
- *      view switches.
- *   3. Nodes above N have nothing to say from then on, but are asked at a start for what was not
- *      settled when the view switched. When it is, they are unusable, and once a later view is
- *      durable, which needs the former majority no more, their replicas are removed and their
- *      processes end.
+ * Each step ends with a view that a majority stores, so a restart at any time continues from the
+ * last completed step:
+ * - To add nodes, the new nodes first store the current view, and then a view with the larger N
+ *   is proposed. The new nodes start as unusable and join like any node that is rebuilt
+ *   (catchup.c).
+ * - To change K or remove nodes, a rebalance copies all data to its future replicas, and then a
+ *   view switches to the new placement.
+ * - Nodes numbered above N no longer vote, but recovery still reads them for writes that were
+ *   not durable when the view switched. Once those writes are durable, the nodes are marked
+ *   unusable. They are stopped and their replicas deleted when a later view, which no longer
+ *   needs the previous majority, is durable.
  *
- * A view with another N is stored at a majority of the former nodes and of its own
- * (QfsView.former_nodes). A start that finds it as the newest needs both majorities, too, until a
- * later view is durable: else two lives, one with each N, could go separate ways.
+ * A view with a different N must be stored by a majority of both the previous and the new nodes
+ * (QfsView.former_nodes). Until a later view is durable, a start that finds this view also needs
+ * both majorities. Otherwise two runs, one with each N, could diverge.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-/* ---- what is wanted ---- */
+/* ---- The requested size ---- */
 
-/* Nodes that may still be needed: of the view, or holders of what is not settled. */
+/* Returns the highest node number that may still be needed, because the node is in the view, is
+ * requested, or may have writes that are not yet durable. */
 static guint needed_nodes(const QfsCoordinator *c) {
   QfsNodeSet sets = c->view.in_sync | c->view.base;
   for (guint i = 0; i < c->view.n_unsettled; i++)
@@ -34,18 +35,19 @@ gboolean qfs_resize_is_over(const QfsCoordinator *c) {
   return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
 }
 
-/* Would `nodes` be enough to give the store the greater N? */
+/* Returns TRUE if `nodes` would be enough to store a view with the larger number of nodes. */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
     return FALSE;
-  for (guint i = 0; i < c->view.n_unsettled; i++) /* nodes that left have to be asked no more */
+  /* Do not grow while nodes that have left may still have writes that are not yet durable. */
+  for (guint i = 0; i < c->view.n_unsettled; i++)
     if ((c->view.unsettled[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
   QfsView view = {.nodes = c->resize.nodes, .former_nodes = qfs_view_nodes(c)};
   return qfs_view_is_majority(&view, nodes);
 }
 
-/* Nodes that have stored a view of this store. */
+/* Returns the responding nodes that have stored a view of this store. */
 static QfsNodeSet introduced(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
@@ -58,8 +60,8 @@ gboolean qfs_resize_grows(const QfsCoordinator *c) {
   return may_grow(c, introduced(c));
 }
 
-/* A start counts only nodes that know of some view, for others may have forgotten one: new nodes
- * get to know one before the view that they have a say in. */
+/* Recovery counts only nodes that have stored a view, because a node without one may have lost
+ * it. A new node must therefore store a view before the first view in whose majority it counts. */
 gboolean qfs_resize_introduces(const QfsCoordinator *c) {
   return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, introduced(c));
 }
@@ -69,7 +71,8 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
     return FALSE;
   QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->resize.nodes), c->resize.nodes,
                           c->resize.replicas};
-  /* Too few to be what is asked for: waits until more are in sync. */
+  /* Wait until enough of the remaining nodes are in sync to form a majority and a write quorum
+   * at the new size. */
   guint in_sync = qfs_set_size(target.set);
   if (in_sync < target.nodes / 2 + 1 || in_sync < qfs_write_quorum(target.replicas))
     return FALSE;
@@ -98,7 +101,7 @@ guint qfs_resize_progress(const QfsCoordinator *c) {
   return joining > 0 ? percent / joining : 0;
 }
 
-/* ---- processes ---- */
+/* ---- Starting and removing nodes ---- */
 
 static void add_peers(QfsCoordinator *c, guint n) {
   while (c->n_peers < n) {
@@ -109,8 +112,9 @@ static void add_peers(QfsCoordinator *c, guint n) {
   }
 }
 
-/* Who is above all numbers that count, and durably known to be unusable, goes. A view that a start
- * would believe only with a majority of the former nodes must not be the newest by then. */
+/* Stops and deletes the surplus nodes that the view marks as unusable. This waits until the
+ * newest view no longer needs a majority of the previous nodes, or a restart could not reach
+ * that majority. */
 static void retire_peers(QfsCoordinator *c) {
   if (!c->view_stable || c->recovery != NULL || c->closing ||
       (c->view.former_nodes != 0 && !BROKEN(leavers_removed_early)))
@@ -118,7 +122,7 @@ static void retire_peers(QfsCoordinator *c) {
   for (guint i = c->n_peers; i > needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
     if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
-      return; /* the next view says so */
+      return; /* Wait for the next view, which marks the node as unusable. */
     if (!peer->retired) {
       peer->retired = TRUE;
       peer->wanted = FALSE;
@@ -134,7 +138,7 @@ static void retire_peers(QfsCoordinator *c) {
       return;
     c->n_peers--;
     peer->retired = FALSE;
-    qfs_view_update_blocked(c); /* it hides nothing */
+    qfs_view_update_blocked(c); /* A removed node can no longer make any key unavailable. */
     c->view_dirty = TRUE;
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "node %u is no longer part of the store: its replica was removed", i);

@@ -1,8 +1,9 @@
-/* batches.c - batches that a start finds: which of them are rolled forward, and what is
- * void. See recovery.c.
+/* batches.c - decides during recovery which atomic batches are rolled forward and which rows are
+ * discarded.
  *
- * Intents are found at the nodes that were scanned. What members have of a batch was, or is,
- * completed. Of what nodes that are no members have, the intents decide.
+ * Intents are collected from all scanned nodes. A batch of which an in-sync node has a part has
+ * been completed, or is completed now. For rows on other nodes, the intents decide whether the
+ * rows count. See also recovery.c.
  */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"

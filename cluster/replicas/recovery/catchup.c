@@ -1,13 +1,19 @@
-/* catchup.c - one node returns: it gets what it missed, and then is in sync.
+/* catchup.c - brings a returning node back into sync by copying the versions that it missed.
  *
- * From the moment it is JOINING every new write that concerns it is sent to it too. Then, by
- * sequence number from the mark at which it left: (1) what it holds beyond the others is taken away
- * key by key: it was acknowledged to nobody, for recovery saw enough holders without it (or began
- * again with it, while keys were blocked), and what this coordinator sent is driven to completion
- * elsewhere (its chunk rows are nobody's then: cluster/replicas/gc/chunks.c); (2) chunks and records that the trusted
- * nodes have and it should hold are copied; (3) it makes all that durable, and a view with it in
- * the in-sync set is proposed. A node that must be rebuilt is wiped first and starts from mark 0.
- * Cost: proportional to what it missed (or to what it holds, when rebuilt).
+ * As soon as the node is JOINING, it also receives every new write that belongs on it. The
+ * catch-up then handles the sequence numbers above the mark at which the node left, in three
+ * steps:
+ * 1. Divergent rows, which are newer on this node than on the others, are removed key by key.
+ *    Such a row was never acknowledged: recovery scanned enough replicas without finding it, or
+ *    ran again with this node while keys were blocked. Writes of the current run are completed
+ *    on other nodes anyway. The chunks of removed rows become orphans
+ *    (cluster/replicas/gc/chunks.c).
+ * 2. The chunks and records that belong on the node are copied from the trusted nodes.
+ * 3. The node flushes everything to stable storage, and a view that includes it in the in-sync
+ *    set is proposed.
+ *
+ * A node that must be rebuilt is wiped first and starts from mark 0. The cost is proportional to
+ * the data that the node missed or, for a rebuild, to all of its data.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/recovery/progress.h"
@@ -15,9 +21,10 @@
 
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
-/* A bad row was met, and is being repaired. */
+/* Delay before a catch-up restarts after meeting a corrupt row, which is repaired in the
+ * meantime. */
 #define BAD_ROW_PAUSE_US (20 * 1000)
-/* Who has a key does not answer: asked again. */
+/* Delay before a key is fetched again after its replicas did not respond. */
 #define SILENT_PAUSE_US (50 * 1000)
 
 typedef enum {
@@ -35,26 +42,34 @@ struct QfsCatchup {
   guint64 id;
   guint node;
   Stage stage;
-  guint64 from, until;   /* sequence numbers to look at */
-  guint64 settled_first; /* the mark when it began to join: what came since has greater numbers */
-  gboolean everything;   /* it may lack what is older than it knows of */
-  QfsNodeSet all;        /* the trusted nodes when it joined: each must be scanned in each stage */
-  QfsNodeSet sources;    /* of these, still to be scanned in this stage */
+  guint64 from, until; /* Range of sequence numbers to copy. */
+  /* The durable mark when the node began to join. All writes that it has received since have
+   * greater sequence numbers. */
+  guint64 settled_first;
+  /* All rows must be copied, because the node may lack rows from before its own mark. */
+  gboolean everything;
+  /* The nodes that were trusted when this node joined. Each is scanned in every copying stage. */
+  QfsNodeSet all;
+  QfsNodeSet sources; /* Source nodes that still have to be scanned in the current stage. */
   guint source;
   guint64 at_seq;
   char *at_key;
   QfsChunk *at_chunk;
   gboolean more;
-  GPtrArray *extras; /* records of the node being looked at */
+  /* The page of the returning node's records that is being checked for divergent rows. */
+  GPtrArray *extras;
   guint next_extra;
-  gboolean pauses;     /* the next one waits for chunks, or an intent, that are on their way */
-  GPtrArray *deferred; /* records to be copied later: deferred_copies.c */
-  gboolean copying;    /* rows were sent to it, and are not answered yet */
-  GArray *intents;     /* that it has of the time before */
+  /* The check for divergent rows is paused, waiting for chunks or an intent in flight, or for a
+   * replica to respond. */
+  gboolean pauses;
+  /* Records whose copying waits for their prerequisites (deferred_copies.c). */
+  GPtrArray *deferred;
+  gboolean copying; /* Rows have been sent to the node, and its reply is outstanding. */
+  GArray *intents;  /* IDs of the node's leftover intents, which are to be removed. */
   guint intents_left;
-  guint64 mark; /* that it has made durable */
+  guint64 mark; /* The mark that the node was last asked to store durably. */
   guint64 sent;
-  QfsProgress progress; /* of copying */
+  QfsProgress progress; /* Progress of the copying stages. */
 };
 
 typedef struct {
@@ -69,7 +84,8 @@ static Ticket *ticket_new(QfsCatchup *u) {
   return ticket;
 }
 
-/* The catch-up that a callback belongs to, or NULL if it ended meanwhile. Frees the ticket. */
+/* Returns the catch-up that a callback belongs to, or NULL if that catch-up has ended. Frees the
+ * ticket. */
 static QfsCatchup *ticket_use(QfsCoordinator *c, gpointer data) {
   g_autofree Ticket *ticket = data;
   QfsCatchup *u = c->peer[ticket->node].catchup;
@@ -78,7 +94,8 @@ static QfsCatchup *ticket_use(QfsCoordinator *c, gpointer data) {
 
 static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 
-/* FALSE: the reply is no use; the catch-up was restarted or has ended with its node. */
+/* Returns TRUE if the reply is usable. Otherwise the catch-up has been restarted, or has ended
+ * because its node was lost. */
 static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
                                 QfsMessage *reply) {
   guint node = u->node;
@@ -109,7 +126,8 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
   g_free(u);
 }
 
-/* Something it depends on went away: start over from KNOWN. */
+/* Aborts a catch-up that has lost something it depends on. The node returns to the state KNOWN,
+ * from which a new catch-up starts. */
 static void catchup_restart(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->node];
   qfs_catchup_stop(c, peer);
@@ -133,7 +151,8 @@ void qfs_catchup_restart_all(QfsCoordinator *c) {
   }
 }
 
-/* Its own mark must not be below the settled one, or its file would look like an older copy. */
+/* The node's own mark must have reached the durable mark, or its replica would look like an
+ * outdated copy. */
 gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
   return peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
          peer->catchup->mark >= c->settled;
@@ -175,7 +194,7 @@ static gboolean should_hold(QfsCoordinator *c, QfsCatchup *u, guint64 hash) {
   return qfs_set_has(qfs_placement_holders(hash, with, qfs_replicas(c)), u->node);
 }
 
-/* ---- (1) what it has beyond the others ---- */
+/* ---- Step 1: removing divergent rows ---- */
 
 static void extra_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
@@ -183,25 +202,26 @@ static void extra_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     extras_next(c, u);
 }
 
-/* Did it hold the key before it left? Else it has a row only as a stand-in, and what is older than
- * that is not for it: remove_strays.c would not find it there. What it is to hold from now on is
- * copied in any case. */
+/* Returns TRUE if the node was a regular replica of the key before it left. Otherwise it has a
+ * row only as a stand-in and must not be given an older version, which remove_strays.c would not
+ * find there. The rows that belong on the node from now on are copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
   return qfs_set_has(qfs_placement_holders(hash, with, qfs_replicas(c)), u->node) ||
          BROKEN(put_back_at_stand_in);
 }
 
-/* After a degraded start fewer nodes than a write quorum may be in sync. Then a stand-in gets the
- * version that it missed in the same step in which its own row goes, and not only when copying. */
+/* Returns TRUE if a stand-in must receive the version that it missed in the same step that
+ * removes its divergent row, instead of later during copying. This is necessary after a degraded
+ * start, when fewer nodes than a write quorum may be in sync. */
 static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *u,
                                      const QfsRecord *record) {
   return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) &&
          record->seq > u->from && !BROKEN(stand_in_leaves_quorum);
 }
 
-/* A trusted node can tell, though not now. Without its answers the catch-up would not come to its
- * end either. */
+/* Returns TRUE if a trusted node has the key, even if that node is not responding now. Waiting
+ * for it costs nothing, because the catch-up could not finish without its replies anyway. */
 static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   const guint64 hash = qfs_key_hash(key);
   return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
@@ -215,7 +235,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   QfsKey *key = qfs_key_find(c, extra->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
   if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
-    catchup_restart(c, u); /* passing: to be asked again */
+    /* The failure is due to a view change or recovery, so start again later. */
+    catchup_restart(c, u);
     return;
   }
   if (status == QFS_NO_QUORUM && is_at_others(c, extra->key) &&
@@ -225,7 +246,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
     return;
   }
-  /* A key that nobody else can answer for: what this node has of it may be all there is. */
+  /* Keep the node's row if it is not newer than the others' version, or if no other node can
+   * answer for the key. In the second case the row may be the only copy left. */
   if (status != QFS_OK || qfs_record_compare(newest, extra) >= 0) {
     extras_next(c, u);
     return;
@@ -233,8 +255,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   if (record != NULL && !held_before(c, u, qfs_key_hash(extra->key)) &&
       !is_needed_for_quorum(c, u, record))
     record = NULL;
-  /* What takes its place waits for what must be there first (prerequisites.c), and nothing is to be
-   * missing meanwhile. */
+  /* The replacement record must wait for its prerequisites (prerequisites.c). Keep the divergent
+   * row until then, so that the key is never missing from the node. */
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !BROKEN(put_back_before_chunks)) {
     u->next_extra--;
@@ -250,8 +272,8 @@ static void extra_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
   qfs_rpc_send(c, &c->peer[u->node], message, extra_removed, ticket_new(u));
 }
 
-/* A node that is being filled remembers that what it holds up to here was compared with the others:
- * when it is interrupted and begins again it need not be compared once more. */
+/* Makes a node that is being rebuilt remember up to which mark its rows have been compared with
+ * the other nodes. If the rebuild is interrupted, those rows need not be compared again. */
 static void tell_settled(QfsCoordinator *c, const QfsCatchup *u) {
   if (!c->peer[u->node].filled)
     return;
@@ -274,7 +296,8 @@ static void extras_next(QfsCoordinator *c, QfsCatchup *u) {
 
 static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
   u->stage = STAGE_CHUNKS;
-  /* When others took over from nodes that are still away it must hold keys that it never had. */
+  /* If keys were reassigned from nodes that are still unavailable, this node must store keys
+   * that it never had. Copy everything. */
   if ((c->view.base | QFS_NODE_BIT(u->node)) != qfs_view_all(c))
     u->everything = TRUE;
   if (u->everything)
@@ -305,7 +328,7 @@ static void extras_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
   extras_next(c, u);
 }
 
-/* ---- (2) copying ---- */
+/* ---- Step 2: copying ---- */
 
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
@@ -411,18 +434,19 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
-/* ---- (3) the end ---- */
+/* ---- Step 3: flushing and finishing ---- */
 
 static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  if (u->mark < c->settled) { /* the mark moved meanwhile */
+  if (u->mark < c->settled) { /* The durable mark has advanced in the meantime, so flush again. */
     catchup_step(c, u);
     return;
   }
   u->stage = STAGE_READY;
-  /* of what it had beyond the others, and of what they have dropped since, rows are left */
+  /* The node may have orphaned chunks, from its divergent records and from values that the other
+   * nodes have since discarded. */
   qfs_chunk_gc_want(c);
   c->view_dirty = TRUE;
 }
@@ -439,7 +463,8 @@ static void copy_held(QfsCoordinator *c, QfsCatchup *u) {
 static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
   if (u->source == 0) {
     if ((u->sources & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
-      catchup_restart(c, u); /* what only it has would be missed */
+      /* A source is no longer trusted, and rows that only it has would be missed. */
+      catchup_restart(c, u);
       return;
     }
     if (u->sources == 0 && u->deferred->len > 0) {
@@ -470,7 +495,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  c->stat.rebuilt += peer->restored; /* a new node had nothing */
+  c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->filled = TRUE;
   peer->damaged = FALSE;
   peer->rebuild = peer->rebuild && !BROKEN(rebuilt_once_wiped);
@@ -478,7 +503,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   peer->meta.settled = 0;
   qfs_peer_note_quarantine(c, peer, reply);
   u->stage = STAGE_EXTRAS;
-  c->view_dirty = TRUE; /* the next view remembers it */
+  c->view_dirty = TRUE; /* The next view records that the node has been wiped. */
   catchup_step(c, u);
 }
 
@@ -488,10 +513,11 @@ static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
   qfs_rpc_send(c, peer, message, wiped, ticket_new(u));
 }
 
-/* Batches that it was told of and whose end it missed: done or taken for nothing, its records are
- * compared like all others. Kept, such an intent would be rolled forward by some later recovery;
- * but it goes only after what was done of it here and is not to be (extras), for without it that
- * would pass for a change like any other. */
+/* Handles the removal of a leftover intent, whose batch ended while the node was unavailable.
+ * Whether that batch was completed or abandoned, its records are compared like all others. The
+ * intent must be removed, or a later recovery would roll it forward. It is removed only after
+ * the divergent rows, because without the intent a row of an abandoned batch would look like an
+ * ordinary write. */
 
 static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
@@ -515,8 +541,9 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
-/* An intent counts as long as its removal is still to be sent to all nodes. A commit that is sent
- * again, to a new holder, may be under way after that. */
+/* Returns TRUE if an intent is still active, which it is until its removal has been sent to all
+ * nodes. A commit that is being resent to a new replica may still be in flight after that, and
+ * does not keep the intent active. */
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
@@ -545,11 +572,12 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   catchup_step(c, u);
 }
 
-/* ---- who can learn from whom ---- */
+/* ---- Which nodes can catch up ---- */
 
-/* Do the trusted nodes have everything that was written while `node` was away? It went to all K
- * holders of the in-sync set of its time (what did not yet is in flight, in memory): some of any K
- * must be trusted. Sets with the node in them are of times when it was there. */
+/* Returns TRUE if the trusted nodes have every write made while `node` was unavailable. Each
+ * write went to all K replicas under the in-sync set of its time, or is still in flight. Any K
+ * nodes of each such set must therefore include a trusted node. Sets that contain `node` are
+ * skipped, because the node was present then. */
 static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   if (!c->phase.is_known)
     return FALSE;
@@ -562,9 +590,10 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
   return TRUE;
 }
 
-/* Though the trusted nodes are too few: what it must hold of the time before it left, it holds
- * itself, and they have what came since. Not if it was emptied, or if N, K or the base set changed
- * meanwhile: it must hold keys then that it never had, of which none of them may be a holder. */
+/* Returns TRUE if `node` can catch up even though the trusted nodes are too few for a view. The
+ * node itself must have its data from before it left, and the trusted nodes must have the later
+ * writes. This fails if the node was wiped, or if N, K or the base set has changed: the node
+ * must then store keys that it never had, and that no trusted node may have. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   return !c->peer[node].rebuild &&
          (qfs_set_has(c->view.base, node) || BROKEN(few_suffice_after_resize)) &&
@@ -574,7 +603,8 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
          sources_suffice(c, node, trusted);
 }
 
-/* The trusted nodes, and those who can catch up from them though they are too few. */
+/* Returns the trusted nodes plus the nodes that can catch up from them even if the trusted nodes
+ * are too few for a view. */
 static QfsNodeSet able(const QfsCoordinator *c, QfsNodeSet trusted) {
   QfsNodeSet set = trusted;
   for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
@@ -585,14 +615,14 @@ static QfsNodeSet able(const QfsCoordinator *c, QfsNodeSet trusted) {
   return set;
 }
 
-/* Do the trusted nodes have all that `node` lacks? */
+/* Returns TRUE if the trusted nodes have all the data that `node` lacks. */
 static gboolean may_learn(const QfsCoordinator *c, guint node) {
   const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   return trusted != 0 && (qfs_view_allows(c, trusted) ||
                           (few_suffice(c, node, trusted) && qfs_view_allows(c, able(c, trusted))));
 }
 
-/* ---- the course ---- */
+/* ---- The state machine ---- */
 
 static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->node];
@@ -605,16 +635,18 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
                  ticket_new(u));
     break;
   case STAGE_EXTRAS: {
-    /* joins from here on: a wipe must not take new writes with it */
+    /* The node starts receiving new writes only now, so that a wipe cannot erase any of them. */
     if (peer->state == PEER_KNOWN) {
       if (!may_learn(c, u->node) && !BROKEN(catchup_from_nobody)) {
-        catchup_restart(c, u); /* whom it was to learn from are gone */
+        /* The nodes that were to serve as sources are no longer available. */
+        catchup_restart(c, u);
         return;
       }
       peer->state = PEER_JOINING;
       u->until = BROKEN(catchup_from_mark_of_others) ? c->settled : c->last_seq;
       u->settled_first = c->settled;
-      /* Who came in meanwhile may have what was written meanwhile. */
+      /* Choose the sources now: a node that became trusted after the catch-up began may have
+       * writes from that interval. */
       if (!BROKEN(catchup_asks_those_of_before))
         u->all = qfs_peers_in(c, PEER_TRUSTED);
       qfs_writes_join(c);
@@ -638,7 +670,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   case STAGE_SYNC: {
     QfsMessage *message =
         qfs_message_new(BROKEN(catchup_not_synced) ? QFS_MESSAGE_WAKE : QFS_MESSAGE_SYNC, u->node);
-    /* No less than the view will ask of it, which may never reach it, while others go by it. */
+    /* Store a mark at least as high as the next view will require. That view may never reach
+     * this node, although other nodes act on it. */
     u->mark = message->mark =
         BROKEN(joiner_mark_too_low)
             ? c->settled
@@ -652,10 +685,10 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
 }
 
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   if (trusted == 0)
-    return; /* nobody to learn from */
+    return; /* There is no node to copy from. */
   QfsCatchup *u = g_new0(QfsCatchup, 1);
   u->id = ++ids;
   u->node = peer->index;
@@ -681,7 +714,8 @@ gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
   return trusted != 0 && qfs_view_allows(c, able(c, trusted));
 }
 
-/* Everything is copied but what is held back. */
+/* Returns TRUE if everything has been copied except the records that wait for their
+ * prerequisites. */
 static gboolean is_waiting(const QfsCatchup *u) {
   return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->deferred->len > 0 &&
          !u->copying;
@@ -711,10 +745,12 @@ void qfs_catchup_consider(QfsCoordinator *c) {
       continue;
     }
     if (c->blocked && !qfs_set_has(c->seen, i))
-      /* recovery first takes in what it has; wiped, it would pass for somebody who was seen */
+      /* A recovery must scan this node first. After a wipe, the node would count as scanned
+       * although its writes were never seen. */
       continue;
     if (qfs_has_lost(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
-      continue; /* first it is settled what is left of keys that lost all their holders */
+      /* Wait until it is decided what remains of the keys that lost all their replicas. */
+      continue;
     if (may_learn(c, i))
       qfs_catchup_start(c, peer);
   }

@@ -1,35 +1,42 @@
-/* degraded_start.c - the in-sync nodes are too few to go on with, and others have what is missing.
+/* degraded_start.c - recovers with the help of nodes that are not in sync, when too few in-sync
+ * nodes are available.
  *
- * The in-sync set has so few members left that some keys have no holder that is whole
- * (qfs_view_allows). But every acknowledged version was at a write quorum or more at any time. So
- * if fewer than a write quorum of all nodes are missing, or all that are were evicted, somebody who
- * is there has it: stragglers, who left the in-sync set, have what was settled then, and what came
- * since is found wherever it is. Recovery then looks not above the settled mark, but above the
- * least mark at which a node left (U1), and completes all that at the in-sync nodes. After that
- * these have what the stragglers missed, who catch up as ever, and a view with both is possible.
- * Cost: proportional to what was missed.
+ * In this situation some keys have no complete replica in the in-sync set (qfs_view_allows).
+ * However, every acknowledged version has always been on at least a write quorum. Some available
+ * node therefore has it if fewer than a write quorum of all nodes are missing, or if all missing
+ * nodes were evicted. A straggler, which is a node that has left the in-sync set, has the
+ * versions that were durable when it left. Later versions are found by scanning.
  *
- * Where the in-sync set is smaller than a write quorum only its members show by their marks that
- * they have what was settled; a straggler that had it, too, may be an older copy by now. So all but
- * one of the in-sync set may be missing then, and none where it was one node.
+ * Recovery then scans above the lowest mark at which a node left (U1) instead of above the
+ * durable mark, and completes those writes on the in-sync nodes. Afterwards the in-sync nodes
+ * have everything that the stragglers missed, the stragglers catch up as usual, and a view with
+ * both becomes possible. The cost is proportional to the number of missed writes.
  *
- * U1. Also a node that is still away: what it missed is at the members then, whatever the sets were
- *     in between.
- * U2. A straggler is in no in-sync set before it has caught up: a crash finds the same as before.
- *     When no member is left one must begin all the same. The view that says so says, too, that any
- *     write quorum may hide what nobody else has: without enough of them all keys are blocked; and
- *     what it calls settled is nothing newer than U1.
- * U3. A straggler may have what an earlier start did without (batches.c), which by its
- *     number looks like what was settled before that start. Up to the mark at which the straggler
- *     left it is that. Above, nobody needs its row: that start had found everything acknowledged
- *     and given it new numbers, or it was settled by then, at all K holders. At less than a write
- *     quorum of those a void version may have taken its place, and some are missing: while one of K
- *     is left nothing is lost by leaving out what is void. Else (K is even, or nodes were evicted)
- *     it may be all that is left. That is decided key by key, for others may have built on the key:
- *     void rows count if they and the missing nodes make K, and no row of a later life is found.
- *     After an eviction one void row is enough: the version may have been at fewer than K.
- * U4. What is settled is at all K holders, so that all but one of them may be missing; what is not,
- *     at a write quorum of those who were in the in-sync set since then.
+ * If the in-sync set is smaller than a write quorum, only its members can prove by their marks
+ * that they have all durable writes; a straggler that also had them may since have been replaced
+ * by an outdated copy. At least one member of the in-sync set must then be available.
+ *
+ * U1. The lowest mark also covers nodes that are still unavailable. The members then have
+ *     everything that such a node missed, whatever the in-sync sets were in between.
+ * U2. A straggler joins no in-sync set before it has caught up, so a crash leaves the same state
+ *     as before. If no member is left, one straggler has to start nevertheless. Its view also
+ *     records that any write quorum may have versions that no other node has, so all keys are
+ *     blocked until enough nodes are present. That view's durable mark is no higher than the
+ *     mark of U1.
+ * U3. A straggler may have a row that an earlier recovery discarded (batches.c), and whose
+ *     sequence number makes it look durable. Up to the mark at which the straggler left, the row
+ *     really is durable. Above that mark it is not needed: the earlier recovery found and
+ *     renumbered every acknowledged write that was not yet durable on all K replicas. A
+ *     discarded version may have replaced a durable one on fewer than a write quorum of those
+ *     replicas, and other replicas may be missing. As long as one of the K is left, ignoring
+ *     discarded rows loses nothing. Otherwise (K is even, or nodes were evicted) a discarded row
+ *     may be the last copy. This is decided per key, because later writes may have built on the
+ *     key: discarded rows count if their nodes and the missing nodes together number K, and no
+ *     row of a later run is found. After an eviction one discarded row is enough, because the
+ *     version may have been on fewer than K nodes.
+ * U4. A durable write is on all K replicas, so all but one of them may be missing. Any other
+ *     acknowledged write is on a write quorum of the nodes that have been in sync since the
+ *     durable mark.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

@@ -1,19 +1,22 @@
+/* progress.c - estimates the progress of a catch-up. See progress.h. */
 #include "cluster/replicas/recovery/progress.h"
 
-/* A page of 16 chunks takes as long as one of 256 records. */
+/* Cost of reading a chunk relative to a record: a page of 16 chunks takes as long as a page of
+ * 256 records. */
 #define CHUNK_WORK 16
-/* The rate is measured over one to two of these. */
+/* Interval between samples. The rate is measured over one to two of these intervals. */
 #define MARK_US (5 * G_USEC_PER_SEC)
-/* A shorter time tells no rate. */
+/* Minimum measuring time for a meaningful rate. */
 #define RATE_MIN_US (2 * G_USEC_PER_SEC)
-/* After so long without a row it stands still. */
+/* A catch-up that has read no row for this long is considered stalled. */
 #define STILL_US (10 * G_USEC_PER_SEC)
 
 static guint64 work_of(QfsRows rows) {
   return rows.records + CHUNK_WORK * rows.chunks;
 }
 
-/* Never less than was read: rows are added meanwhile. */
+/* Extrapolates a count from the sources that have reported to all sources. The result is at
+ * least `read`, because rows are added during the catch-up. */
 static guint64 in_all(const QfsProgress *progress, guint64 counted, guint64 read) {
   return progress->counted > 0 ? MAX(counted * progress->sources / progress->counted, read) : 0;
 }

@@ -1,9 +1,11 @@
-/* progress.h - how far a node is that learns from the others (catchup.c), and how long it will
- * take.
+/* progress.h - estimates the progress and the remaining time of a node's catch-up (catchup.c).
  *
- * It reads what each of the others has, one after the other. Each tells how many rows these are
- * when it is asked first; until then it is taken to have as many as those that told. Pure
- * arithmetic; the caller's lock.
+ * A catch-up reads the rows of each source node in turn. Each source reports its number of rows
+ * when it is first asked. Until then, it is assumed to have the average number of the sources
+ * that have reported.
+ *
+ * The functions only do arithmetic and cannot fail. The caller must serialize access to a
+ * QfsProgress.
  */
 #pragma once
 
@@ -16,25 +18,32 @@ typedef struct {
 } QfsRows;
 
 typedef struct {
-  guint sources, counted; /* nodes that are read; those of them that told what they have */
-  QfsRows all, read;      /* of those that told */
+  /* Number of source nodes, and number of sources that have reported their row counts. */
+  guint sources, counted;
+  QfsRows all, read; /* Total rows on the sources that have reported, and rows read so far. */
   guint percent;
-  gint64 read_us; /* when it read last */
+  gint64 read_us; /* Time at which rows were last read. */
   struct {
     gint64 at_us;
     guint64 work;
-  } mark[2]; /* the rate is the one since the first of them; the second takes its place */
+    /* Two samples of the work done. The rate is measured since the first sample, which is
+   * periodically replaced by the second. */
+  } mark[2];
 } QfsProgress;
 
+/* Initializes the estimate for a catch-up that will read from `sources` nodes. */
 void qfs_progress_begin(QfsProgress *progress, guint sources, gint64 now_us);
-/* The next source has told. */
+/* Adds the row counts that the next source node has reported. */
 void qfs_progress_count(QfsProgress *progress, QfsRows rows);
+/* Notes that `rows` further rows have been read. */
 void qfs_progress_read(QfsProgress *progress, QfsRows rows, gint64 now_us);
 
-guint qfs_progress_percent(const QfsProgress *progress); /* never falls; 99 at most */
-QfsRows qfs_progress_all(const QfsProgress *progress);   /* that are to be read, about */
-/* Seconds, by the rate of the last seconds; -1: it cannot be told, for it has only begun, or it
- * stands still. */
+/* Returns the progress in percent. The value never decreases and is at most 99. */
+guint qfs_progress_percent(const QfsProgress *progress);
+/* Returns the estimated total number of rows to read. */
+QfsRows qfs_progress_all(const QfsProgress *progress);
+/* Returns the estimated remaining time in seconds, based on the recent rate. Returns -1 if the
+ * catch-up has only just begun or has stalled. */
 gint64 qfs_progress_left_s(const QfsProgress *progress, gint64 now_us);
 
 G_END_DECLS

@@ -1,20 +1,22 @@
-/* recovery.c - start of the store, and the return from losing too many trusted nodes at once.
+/* recovery.c - makes the replicas consistent when the store starts, or after too many trusted
+ * nodes were lost at once.
  *
- * From the newest view that a majority remembers: every member of its in-sync set that opened
- * becomes a member of a new epoch's in-sync set; then all operations past the settled mark that any
- * node holds are completed on all holders, before anybody counts as in sync. Keys of which too few
- * holders were seen stay blocked.
+ * Recovery begins with the newest view that a majority of the nodes remembers. The available
+ * nodes of that view's in-sync set form the in-sync set of a new epoch. Every operation above
+ * the durable mark that any node has is then completed on all replicas, before any node counts
+ * as in sync. A key stays blocked if too few of its replicas were scanned. If too few in-sync
+ * nodes are available, other nodes may help; see degraded_start.c.
  *
- * When the in-sync nodes that opened are too few, others may help: degraded_start.c.
+ * If a recovery has accounted for every acknowledged write without reaching all nodes, it makes
+ * its results durable and stores a discard mark (void_below) in the view. From then on, a write
+ * below that mark counts only if in-sync nodes have it. While some keys are blocked, the mark
+ * applies only to the other keys; see partial_starts.c.
  *
- * A start that has accounted for everything, but not met all nodes, makes what it found durable and
- * puts a mark into the view: of what is below it only what in-sync nodes have counts from then on.
- * While keys are blocked the mark is for the others: partial_starts.c.
- *
- * A node that has a record has all its chunk rows that are not settled (replicated_write.c), or
- * they are on stable storage at a write quorum others (moved_chunks.c). So every row that a winning
- * record owns is found, and goes to all holders before the record does. Rows that no winner owns
- * are left where they are: no later version can take them for its own (cluster/replicas/gc/chunks.c removes them).
+ * A node that has a record also has all of the record's chunk rows that are not yet durable
+ * (replicated_write.c), unless those rows are on stable storage on a write quorum of other nodes
+ * (moved_chunks.c). Recovery therefore finds every row that a winning record owns, and sends it
+ * to all replicas before the record. Rows that no winning record owns are left in place. No
+ * later version can adopt them, and cluster/replicas/gc/chunks.c removes them.
  */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
@@ -48,7 +50,7 @@ void qfs_recovery_free(QfsCoordinator *c) {
   g_free(r);
 }
 
-/* ---- which view ---- */
+/* ---- Choosing the view ---- */
 
 static gboolean somebody_opens(QfsCoordinator *c) {
   gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
@@ -74,11 +76,13 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
       continue;
     ceiling = MAX(ceiling, peer->meta.ceiling);
     numbers = MAX(numbers, peer->meta.numbers);
-    /* others may know of times that this view's members do not */
+    /* Take the durable mark only from in-sync nodes. Other nodes may have a mark from a period
+     * that this view's members never saw. */
     if (qfs_set_has(view->in_sync, i) && !peer->evicted)
       c->settled = MAX(c->settled, peer->meta.settled);
   }
-  /* looked for once these are back */
+  /* If nodes were evicted, a later scrub must search for lost directories once those nodes are
+   * back. */
   c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
   c->settle.told = c->settled;
   c->last_seq = MAX(c->last_seq, c->settled);
@@ -107,8 +111,9 @@ static gboolean choose_new_store(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* An older copy may have forgotten a newer view, which only the silent nodes still know. So it is
- * no part of a majority while some are silent. */
+/* Removes nodes with an outdated copy of their replica from `remember`, unless all nodes have
+ * replied. Such a node may have forgotten a newer view that only the missing nodes still know,
+ * so it must not count towards a majority. */
 static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
                                        QfsNodeSet remember) {
   const guint nodes = MIN(MAX(view->nodes, view->former_nodes), c->n_peers);
@@ -123,7 +128,8 @@ static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *v
 static gboolean choose_view(QfsCoordinator *c) {
   if (c->config.create && choose_new_store(c))
     return TRUE;
-  /* as if they had answered: what they alone know is given up */
+  /* Evicted nodes count as having replied, because any view that only they know is accepted as
+   * lost. */
   QfsNodeSet remember = qfs_evicted(c);
   const QfsView *newest = NULL;
   for (guint i = 1; i <= c->n_peers; i++) {
@@ -140,7 +146,8 @@ static gboolean choose_view(QfsCoordinator *c) {
       (!qfs_view_is_majority(newest, remember) && !BROKEN(recovery_from_minority) &&
        !(BROKEN(straggler_fails_start) && newest->nodes > c->n_peers)))
     return FALSE;
-  /* Not before: a node that was away since the store had more nodes may be the first to answer. */
+  /* Check the number of nodes only after a majority has confirmed the view. The first reply may
+   * come from a node that has been unavailable since the store had more nodes. */
   if (newest->nodes > c->n_peers) {
     c->failure = g_strdup_printf("it has %u nodes, and the places of only %u are known",
                                  newest->nodes, c->n_peers);
@@ -150,9 +157,10 @@ static gboolean choose_view(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* A start may have chosen an old view, because the nodes with newer ones were away or evicted. What
- * was settled under a newer view is not at the members of the old one. So the start chooses again.
- * If it has built on the old view already, it keeps that view's settled mark, too. */
+/* The recovery may have chosen an old view because the nodes with newer views were unavailable
+ * or evicted. The members of the old view lack the writes that became durable under a newer one,
+ * so the view is chosen again. If the recovery has already built on the old view, it keeps that
+ * view and its durable mark. */
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   if (!c->view_known || c->serving || !peer->meta.has_view)
     return;
@@ -164,7 +172,8 @@ void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   }
   if (!qfs_set_has(c->view.in_sync, peer->index))
     return;
-  /* In a degraded start the mark may be too new for who begins: degraded_start.c. */
+  /* A degraded start does not adopt the node's durable mark, which may be too high for the
+   * initial in-sync nodes (degraded_start.c). */
   if (!knows_more && !qfs_recovery_is_degraded(c))
     c->settled = MAX(c->settled, peer->meta.settled);
   c->last_seq = MAX(c->last_seq, peer->meta.settled);
@@ -197,19 +206,21 @@ void qfs_recovery_end(QfsCoordinator *c) {
   }
   r->seen_before = c->seen;
   if (r->is_degraded)
-    /* whatever was before, the members have what the others missed */
+    /* Earlier in-sync sets no longer matter, because the members now have every write that other
+     * nodes missed. */
     qfs_view_begin_phase(c, r->begun_after);
   qfs_recovery_free(c);
   c->serving = TRUE;
-  c->set_after = c->last_seq; /* what was found is one with what comes */
+  /* Recovered writes and future writes belong to the same in-sync set. */
+  c->set_after = c->last_seq;
   c->view_dirty = TRUE;
   qfs_settle_dirty(c);
 }
 
-/* ---- the mark ---- */
+/* ---- Discarding unrecovered writes ---- */
 
-/* May a node that was not seen have something of an earlier life? Removing an intent is not durable
- * at once. */
+/* Returns TRUE if writes of an earlier run could still appear later. They could come from a node
+ * that was not scanned, or from an intent, whose removal is not immediately durable. */
 static gboolean may_return(const QfsCoordinator *c) {
   const QfsRecovery *r = c->recovery;
   return g_hash_table_size(r->intents) > 0 || (qfs_set_all(c->n_peers) & ~r->scanned) != 0;
@@ -233,10 +244,10 @@ static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     qfs_view_propose(c, c->recovery->members, c->view.base);
 }
 
-/* Whatever was acknowledged before this life of keys that are not blocked was seen, and is at all
- * holders, now on stable storage. What else comes to light of that time is void, whether its keys
- * are written again before that or not, and part of it may be undone by then (catchup.c). The view
- * says so before anything is served. */
+/* For keys that are not blocked, every write acknowledged in an earlier run has been found and
+ * is on all replicas; it is flushed here. Any other write of an earlier run that appears later
+ * must be discarded, whether or not its key has been written again, because a catch-up may have
+ * undone part of it (catchup.c). The view records this decision before any request is served. */
 void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   r->marks_all = !c->blocked;
@@ -253,7 +264,7 @@ void qfs_recovery_mark(QfsCoordinator *c) {
   }
 }
 
-/* ---- beginning ---- */
+/* ---- Starting a recovery ---- */
 
 void qfs_recovery_view_done(QfsCoordinator *c) {
   if (c->recovery == NULL)
@@ -280,7 +291,8 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
       qfs_recovery_scan_records(c, &c->peer[i], r->from, NULL);
 }
 
-/* A node came or went while recovering: begin again with those that are there now. */
+/* If a participating node has changed state, the recovery is aborted so that it starts again
+ * with the nodes that are available now. */
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
   QfsRecovery *r = c->recovery;
   if (r == NULL || !qfs_set_has(r->members | r->scanned | r->relied, peer->index))
@@ -297,8 +309,9 @@ void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
 }
 
 static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) {
-  static guint64 generations; /* only compared for equality */
-  qfs_catchup_restart_all(c); /* afterwards: nobody is trusted meanwhile */
+  static guint64 generations; /* Source of unique IDs, which are only compared for equality. */
+  /* Catch-ups start again after the recovery, because no node is trusted during it. */
+  qfs_catchup_restart_all(c);
   QfsRecovery *r = g_new0(QfsRecovery, 1);
   r->generation = ++generations;
   r->members = members;
@@ -309,7 +322,8 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   qfs_recovery_init_batches(r);
   c->recovery = r;
   c->recover_again = FALSE;
-  c->view_stale = FALSE; /* the one proposed now is newer than whatever was promised */
+  /* The epoch proposed below is newer than any that the nodes have promised. */
+  c->view_stale = FALSE;
   c->quorum = FALSE;
   qfs_writes_uncertain(c);
   qfs_view_propose(c, members, c->view.base);

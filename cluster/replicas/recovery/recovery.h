@@ -1,6 +1,16 @@
-/* recovery.h - what the files of a start share: recovery.c (which view, who takes part, its end),
- * scan.c (what is found, and completing it), batches.c (intents, and what nodes
- * that are no members have of them). */
+/* recovery.h - the state of a recovery, shared by the files that implement it.
+ *
+ *   recovery.c  chooses the view and the participating nodes, and ends the recovery
+ *   scan.c      finds the writes that are not durable and completes them on all replicas
+ *   batches.c   decides which intents to roll forward, and which rows of non-members count
+ *
+ * The members of a recovery are the nodes that form its new in-sync set. Other available nodes
+ * are scanned as well. At most one recovery runs at a time, and the coordinator owns it as
+ * c->recovery.
+ *
+ * All functions run inside a coordinator event and never block. If a participating node fails,
+ * the recovery is abandoned and starts again with the remaining nodes.
+ */
 #pragma once
 
 #include "cluster/replicas/coordinator_private.h"
@@ -8,7 +18,7 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  QfsChunk id; /* no data */
+  QfsChunk id; /* The name of the chunk row, without data. */
   QfsNodeSet at;
 } QfsFoundChunk;
 
@@ -16,76 +26,109 @@ typedef struct {
   guint64 id;
   GPtrArray *records;
   QfsNodeSet at;
-  gboolean abandoned; /* decided once, by what the nodes hold */
-  /* operations from here on are of lives that had seen what became of it; 0: none had */
+  /* The intent is not rolled forward. This is decided once, from the results of the scans. */
+  gboolean abandoned;
+  /* Operations from this sequence number on belong to runs that already knew the outcome of this
+   * intent; 0 if no earlier run knew it. */
   guint64 void_since;
-  /* whatever was acknowledged of its keys is at nodes that do not have it, too */
+  /* Every acknowledged write of the intent's keys is also on scanned nodes that do not have the
+   * intent. */
   gboolean seen_without;
 } QfsFoundIntent;
 
-/* A row of a node that is no member. */
+/* A row found on a node that is not a member of the recovery's in-sync set. */
 typedef struct {
   guint node;
   QfsRecord *record;
-  guint64 void_since; /* operations from here on are of lives that did without it; 0: none did */
+  /* If not 0, an earlier recovery discarded this row, and operations from this sequence number
+   * on were made without it. */
+  guint64 void_since;
 } QfsRecoveryGuest;
 
 struct QfsRecovery {
-  guint64 generation; /* callbacks of an earlier attempt are ignored */
+  /* Identifies this attempt, so that callbacks of earlier attempts are ignored. */
+  guint64 generation;
   gboolean removing_intents;
-  gboolean marking;     /* the view that says what is void is under way */
-  gboolean marks_all;   /* ... of all keys; else of those that are not blocked */
-  guint64 void_below;   /* what the view said of that when it began */
-  gboolean is_degraded; /* with what nodes that left the in-sync set have: degraded_start.c */
-  guint voids_needed;   /* degraded: qfs_degraded_start_voids_needed */
-  QfsNodeSet relied;    /* degraded: it began because these are there, and ends with any of them */
-  guint64 from;         /* operations above this are looked at */
-  guint64 begun_after;  /* what is found gets numbers above this */
+  /* The view that declares unrecovered writes of earlier runs to be discarded is being
+   * installed. */
+  gboolean marking;
+  /* The discarding of unrecovered writes applies to all keys, and not only to keys that are not
+   * blocked. */
+  gboolean marks_all;
+  /* The view's void_below when this recovery began. Writes below it count only if in-sync nodes
+   * have them. */
+  guint64 void_below;
+  /* The recovery also relies on nodes that have left the in-sync set (degraded_start.c). */
+  gboolean is_degraded;
+  guint voids_needed; /* In a degraded start: the result of qfs_degraded_start_voids_needed(). */
+  /* In a degraded start: the nodes that the recovery depends on. Losing any of them aborts it. */
+  QfsNodeSet relied;
+  guint64 from;        /* Operations above this sequence number are scanned. */
+  guint64 begun_after; /* Recovered rows are given new sequence numbers above this one. */
   QfsNodeSet members, scanned;
-  QfsNodeSet seen_before; /* c->seen is put back to this if it does not come to its end */
-  guint left;             /* scans, then comparisons of intents, under way */
-  GHashTable *records;    /* key -> QfsRecord, newest; until all is scanned, of members only */
-  /* key -> GPtrArray of QfsRecoveryGuest: it is the intents that say which of them count */
+  QfsNodeSet seen_before; /* Value to which c->seen is restored if the recovery is aborted. */
+  guint left; /* Number of outstanding scans or requests in the current step of the recovery. */
+  /* Maps each key to the newest QfsRecord found. Until all scans have finished, only the rows of
+   * in-sync nodes are included. */
+  GHashTable *records;
+  /* Maps each key to a GPtrArray of the rows (QfsRecoveryGuest) found on nodes outside the
+   * in-sync set. The intents later decide which of these rows count. */
   GHashTable *guests;
-  GHashTable *winners; /* QfsObjectId -> QfsRecord of `records`: the newest that names it */
-  GHashTable *chunks;  /* QfsFoundChunk set, keyed by itself */
-  GHashTable *intents; /* id -> QfsFoundIntent */
+  /* Maps a QfsObjectId to the newest record in `records` that refers to the object. */
+  GHashTable *winners;
+  GHashTable *chunks;  /* Set of the chunk rows found (QfsFoundChunk). */
+  GHashTable *intents; /* Maps an intent's ID to its QfsFoundIntent. */
   GPtrArray *todo_records, *todo_chunks;
   guint next_record, next_chunk, in_flight;
 };
 
-/* What a callback belongs to. */
+/* Identifies the recovery attempt and the node that a callback belongs to. */
 typedef struct {
   guint64 generation;
   guint node;
 } QfsRecoveryStep;
 
+/* Returns new callback data for this recovery attempt. The callback frees it with g_free(). */
 QfsRecoveryStep *qfs_recovery_step(QfsRecovery *r, guint node);
-/* Is the callback of the recovery that is under way now? */
+/* Returns TRUE if `step` belongs to the recovery that is running now. */
 gboolean qfs_recovery_is_current(QfsCoordinator *c, const QfsRecoveryStep *step);
-/* The reply is of use, and so is what it is for. */
+/* Returns TRUE if the reply reports success and `step` belongs to the recovery that is still
+ * running. */
 gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                QfsRecoveryStep *step);
-void qfs_recovery_mark(QfsCoordinator *c); /* all that was found is at all holders */
+/* Called when all recovered writes have reached their replicas. If necessary, flushes them and
+ * installs a view that discards all other writes of earlier runs. Then removes the intents. */
+void qfs_recovery_mark(QfsCoordinator *c);
+/* Finishes the recovery: its members become trusted and the store starts serving. */
 void qfs_recovery_end(QfsCoordinator *c);
 
 /* ---- scan.c ---- */
 
 void qfs_recovery_init_rows(QfsRecovery *r);
+/* Scans a node's records from the position (`after_seq`, `after`) on, and then its chunk rows
+ * and intents. */
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                                const char *after);
-/* it is the newest of its key, unless one is known */
+/* Keeps `record` as the version to recover for its key, unless a newer version has been found. */
 void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record);
+/* Called when all scans have finished. Builds the lists of rows to write and starts distributing
+ * the intents. */
 void qfs_recovery_everything_found(QfsCoordinator *c);
+/* Sends further recovered rows to their replicas, chunks before records. Calls
+ * qfs_recovery_mark() when all have arrived. */
 void qfs_recovery_write_more(QfsCoordinator *c);
 
 /* ---- batches.c ---- */
 
 void qfs_recovery_init_batches(QfsRecovery *r);
-/* A row of `node`, which is no member. */
+/* Notes a row found on `node`, which is not a member of the recovery's in-sync set. */
 void qfs_recovery_note_guest(QfsCoordinator *c, guint node, QfsRecord *record);
-void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer); /* the last scan of a node */
+/* Asks a node for its intents. This is the last step in scanning a node. */
+void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer);
+/* Stores each intent that will be rolled forward durably on all in-sync nodes, and then starts
+ * writing the recovered rows. */
 void qfs_recovery_spread_intents(QfsCoordinator *c);
+/* Removes the recovered intents from the nodes, and then ends the recovery. */
 void qfs_recovery_remove_intents(QfsCoordinator *c);
 
 G_END_DECLS

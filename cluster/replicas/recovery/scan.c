@@ -1,4 +1,5 @@
-/* scan.c - what a start finds, and completing it on all holders. See recovery.c. */
+/* scan.c - scans the nodes during recovery, and completes the writes found on all replicas. See
+ * recovery.c. */
 #include "cluster/replicas/recovery/recovery.h"
 #include "storage/broken.h"
 
@@ -26,18 +27,18 @@ void qfs_recovery_init_rows(QfsRecovery *r) {
   r->chunks = g_hash_table_new_full(found_hash, found_equal, g_free, NULL);
 }
 
-/* ---- scanning ---- */
+/* ---- Scanning ---- */
 
 void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record) {
   QfsRecord *known = g_hash_table_lookup(r->records, record->key);
   const int order = qfs_record_compare(record, known);
-  /* the same version by its latest number */
+  /* Of two copies of the same version, keep the one with the higher sequence number. */
   if (order > 0 || (order == 0 && record->seq > known->seq))
     g_hash_table_replace(r->records, record->key, qfs_record_ref(record));
 }
 
-/* Two keys may name one object: what a rename left of the former name may have come to light
- * again. */
+/* Remembers the newest recovered record for each object. Two keys may refer to the same object,
+ * because the record under a renamed file's old name may have reappeared. */
 static void note_winner(QfsRecovery *r, QfsRecord *record) {
   if (qfs_object_is_none(record->object))
     return;
@@ -132,9 +133,10 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
-/* ---- completing what was found ---- */
+/* ---- Completing the recovered writes ---- */
 
-/* Past versions go first (prerequisites.c). */
+/* Orders records by key, with historical versions first. A node must have a key's historical
+ * versions before it receives the current one. */
 static gint by_key(gconstpointer a, gconstpointer b) {
   const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
   return qfs_key_is_past(x) != qfs_key_is_past(y) ? qfs_key_is_past(y) - qfs_key_is_past(x)
@@ -169,8 +171,8 @@ static void write_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
 
 static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
-  /* Intents are removed next: a power failure must not take one half of what they say after
-   * that. */
+  /* If intents were found, write durably. The intents are removed next, and a power failure
+   * after that must not undo half of a batch. */
   message->durable = g_hash_table_size(c->recovery->intents) > 0;
   message->records = qfs_records_new();
   QfsRecord *copy = qfs_record_copy(record);
@@ -214,8 +216,8 @@ static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   QfsRecovery *r = c->recovery;
   const QfsRecord *winner = g_hash_table_lookup(r->winners, &found->id.object);
   QfsNodeSet at = found->at & qfs_peers_alive(c);
-  /* Also what is at all holders: the record that follows goes to nodes that become holders before
-   * all is settled. */
+  /* Send the chunk even if all replicas have it. The record that follows also goes to nodes that
+   * become replicas before it is durable, and they need the chunk first. */
   if (winner == NULL || !qfs_record_owns(winner, found->id.version) || at == 0)
     return;
   QfsPeer *peer = &c->peer[__builtin_ctzll(at) + 1];
@@ -233,8 +235,8 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
   }
   while (r->in_flight < WRITE_WINDOW && r->next_chunk < r->todo_chunks->len)
     write_chunk(c, r->todo_chunks->pdata[r->next_chunk++]);
-  /* Chunks have smaller numbers than the record that names them, also here: recovery relies on
-   * it. */
+  /* Write all chunks before any record. Recovery relies on chunks having lower sequence numbers
+   * than the record that refers to them. */
   if (r->next_chunk < r->todo_chunks->len || (r->next_record == 0 && r->in_flight > 0))
     return;
   if (BROKEN(recovery_completes_nothing))

@@ -1,51 +1,80 @@
-/* start.h - start of the store and return of a node: recovery*.c, degraded_start.c, catchup.c. */
+/* start.h - recovery when the store starts, and catch-up when a node returns.
+ *
+ * A recovery (recovery.c, degraded_start.c) completes the writes that are not durable on all
+ * replicas before any node counts as in sync. A catch-up (catchup.c) gives a returning node the
+ * versions that it has missed; the node is in sync only after it has flushed them.
+ *
+ * All functions run inside a coordinator event and never block. A recovery or catch-up that
+ * loses a node that it depends on is started again. A permanent failure to start is reported in
+ * c->failure.
+ */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
 
 G_BEGIN_DECLS
 
+/* Starts a recovery if one is needed and enough nodes are available. */
 void qfs_recovery_consider(QfsCoordinator *c);
-/* The node has told what it remembers, perhaps after the start has chosen a view. */
+/* Takes a node's stored metadata into account when it arrives after the recovery has chosen a
+ * view. */
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer);
+/* Aborts the running recovery if it depends on this node. */
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer);
+/* Continues the running recovery after a view has been installed. */
 void qfs_recovery_view_done(QfsCoordinator *c);
 void qfs_recovery_free(QfsCoordinator *c);
 gboolean qfs_recovery_is_degraded(const QfsCoordinator *c);
-/* the next one; when it is to say what is void */
+/* Adds to a proposed view which writes of earlier runs are discarded, if the recovery has
+ * reached that step. */
 void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view);
-/* While keys are blocked, a node whose unsettled operations were not seen yet is a reason to begin
- * again. */
+/* Returns TRUE if keys are blocked and an available node has not been scanned by a recovery yet.
+ * That node may have the missing writes, so the recovery should run again. */
 gboolean qfs_recovery_somebody_unseen(const QfsCoordinator *c);
 
-/* In-sync nodes that answer with files that belong to the view. */
+/* Returns the in-sync nodes that respond and whose replicas belong to the current view. */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
-/* `members` are too few. Is everything acknowledged at those who are there, in-sync nodes or
- * not? */
+/* Called when the available in-sync nodes, `members`, are too few for a normal recovery. Returns
+ * TRUE if the available nodes, in sync or not, together have every acknowledged write. */
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members);
-/* operations above this are to be looked at */
+/* Returns the sequence number above which a degraded start must scan. */
 guint64 qfs_degraded_start_from(const QfsCoordinator *c);
-/* operations up to this were settled when it left the in-sync set */
+/* Returns the durable mark at the time when the node left the in-sync set. */
 guint64 qfs_degraded_start_settled_at(const QfsCoordinator *c, guint node);
-/* U3. At how many nodes must a key have void rows, for these to be all that is left of it? 0: they
- * never are. */
+/* Returns the number of nodes that must have discarded rows of a key before those rows could be
+ * the key's last surviving copy. Returns 0 if discarded rows are never needed. */
 guint qfs_degraded_start_voids_needed(const QfsCoordinator *c);
-/* the members to begin with */
+/* Prepares a degraded start and returns its initial in-sync set. That is `members` or, if
+ * `members` is empty, the available node that left the in-sync set last. */
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
-void qfs_degraded_start_tell(QfsCoordinator *c);   /* once, what is waited for */
-char *qfs_waits_for_text(const QfsCoordinator *c); /* newly allocated; NULL: for nothing */
+/* Logs the nodes that the store is waiting for, unless the same set has already been logged. */
+void qfs_degraded_start_tell(QfsCoordinator *c);
+/* Returns a text such as "nodes 2 3" that names the nodes that the store is waiting for, or NULL
+ * if there are none. The caller frees the string. */
+char *qfs_waits_for_text(const QfsCoordinator *c);
+/* Starts the catch-up or rebuild of a node. Does nothing if there is no trusted node to copy
+ * from. */
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer);
+/* Ends and frees the node's catch-up, if it has one. */
 void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer);
-void qfs_catchup_restart_all(QfsCoordinator *c); /* all begin anew when they are considered next */
+/* Aborts all catch-ups. The next qfs_catchup_consider() starts them again. */
+void qfs_catchup_restart_all(QfsCoordinator *c);
+/* Starts the catch-ups that are now possible, and resumes those that have paused. */
 void qfs_catchup_consider(QfsCoordinator *c);
-gboolean qfs_catchup_was_from_nothing(const QfsPeer *peer); /* copied all that it has to hold */
-/* Who has what the node has still to learn before it is in sync: each of them is needed for
- * that. */
+/* Returns TRUE if the node's catch-up copies all of its data, and not only the writes that it
+ * missed. */
+gboolean qfs_catchup_was_from_nothing(const QfsPeer *peer);
+/* Returns the nodes from which this node still has to copy. The catch-up needs every one of
+ * them. */
 QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer);
-/* The trusted nodes are too few: will they do with those that can catch up from them? */
+/* Returns TRUE if the trusted nodes, together with the nodes that can catch up from them, would
+ * be enough to form an in-sync set. */
 gboolean qfs_catchup_may_complete(const QfsCoordinator *c);
+/* Returns TRUE if the node has finished its catch-up and may be added to the in-sync set. */
 gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer);
-guint qfs_catchup_progress(const QfsPeer *peer); /* percent */
+/* Returns the progress of the node's catch-up in percent. */
+guint qfs_catchup_progress(const QfsPeer *peer);
+/* Fills in the progress and the estimated remaining time of the node's catch-up in `out`. */
 void qfs_catchup_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out);
 
 G_END_DECLS

@@ -1,17 +1,18 @@
-/* chunk.c - one chunk row that does not match its checksum, or that some holder has lost:
- * replaced by another holder's.
+/* chunk.c - replaces a corrupt or missing chunk row with a copy from another replica.
  *
- * A row never changes: object, index and version name it for good. So no lock is needed, and any
- * copy that matches its checksum is the right one. A bad row that no other holder has goes, if
- * nothing is on its way to them: nobody was promised it; unless a record is known to have it.
+ * A chunk row never changes, and is permanently identified by its object, index and version. The
+ * repair therefore needs no lock, and any copy that matches its checksum is correct. A corrupt
+ * row that no other replica has is removed if no write is in flight, because it was never
+ * acknowledged. The exception is a row that is known to belong to a record.
  *
- * Is there no good copy, the row stays, and who reads it gets an error. What has to read all rows,
- * such as a node's catch-up, must go on: for it the row becomes a lost one (replica.h), which is
- * copied as such. A good copy that returns later takes its place.
+ * If no good copy exists, the row stays and its readers get an error. A task that reads all
+ * rows, such as a catch-up, must continue. For such a task the row is marked as lost (replica.h)
+ * and is copied in that form. A good copy that returns later replaces it.
  *
- * Is a missing one given back that has been replaced since it was looked for, it is hidden by the
- * newer one, and garbage (cluster/replicas/gc/chunks.c). No other version comes to read it: its number is in spans of
- * this object, and objects that are gone never return.
+ * A missing row may be restored after a newer row has replaced it. The restored row is then
+ * hidden by the newer one and is garbage (cluster/replicas/gc/chunks.c). No other version can
+ * read it, because its write number is only in the spans of this object, and deleted objects
+ * never return.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -28,14 +29,14 @@ typedef struct {
   QfsNodeSet holders, asked;
   guint left;
   gboolean failed;
-  gboolean lost;  /* ... and none is left */
-  QfsChunk *copy; /* NULL: no good one was found */
+  gboolean lost;  /* No good copy is left, so the row is being marked as lost. */
+  QfsChunk *copy; /* A good copy of the row, or NULL if none was found. */
   Found at[QFS_NODES_MAX + 1];
 } Work;
 
 static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
   if (status == QFS_IO && work->repair->file == NULL)
-    status = QFS_OK; /* garbage */
+    status = QFS_OK; /* No file owns the row, so it is garbage and nothing is lost. */
   QfsRepair *repair = work->repair;
   qfs_chunk_free(work->copy);
   g_free(work);
@@ -46,7 +47,8 @@ static gboolean may_repair(QfsCoordinator *c) {
   return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL;
 }
 
-/* Is every row that anybody was promised at all holders? */
+/* Returns TRUE if every acknowledged row of the object must have reached all replicas, because
+ * no write is in flight. */
 static gboolean is_at_rest(QfsCoordinator *c, const Work *work) {
   const QfsObject *object = qfs_object_find(c, work->repair->chunk.object);
   return qfs_is_settled(c) && (object == NULL || object->writes->len == 0) &&
@@ -70,13 +72,13 @@ static gboolean is_missing(const Work *work, guint node) {
 }
 
 static void fix(QfsCoordinator *c, Work *work) {
-  work->left = 1; /* until all are sent */
+  work->left = 1; /* This extra count keeps the repair alive until all requests are sent. */
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     if (!work->at[node].bad && !is_missing(work, node))
       continue;
     if (!work->at[node].bad)
-      qfs_chunk_gc_want(c); /* should it be garbage by now */
+      qfs_chunk_gc_want(c); /* The restored row may have become garbage in the meantime. */
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_REPAIR, node);
     message->print = work->at[node].print;
     message->durable = TRUE;
@@ -91,7 +93,8 @@ static void fix(QfsCoordinator *c, Work *work) {
     over(c, work, QFS_OK);
 }
 
-/* What has to read all rows goes on: see above. A bad row may tell any number. */
+/* Marks a row without a good copy as lost on the nodes, so that tasks that read all rows can
+ * continue. The row's sequence number is capped, because a corrupt row may report any value. */
 static void mark_lost(QfsCoordinator *c, Work *work) {
   if ((work->repair->needed == 0 && !work->repair->missing) || BROKEN(lost_chunk_stops_others)) {
     over(c, work, QFS_IO);
@@ -102,7 +105,7 @@ static void mark_lost(QfsCoordinator *c, Work *work) {
   fix(c, work);
 }
 
-/* ---- whose is it? ---- */
+/* ---- Finding the file that owns a chunk ---- */
 
 static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
@@ -111,10 +114,12 @@ static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   work->failed = work->failed || !ok;
   for (guint i = 0; ok && i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
-    if (repair->file != NULL && !qfs_key_is_past(repair->file)) /* a living file goes first */
+    /* Prefer a current file to a historical version. */
+    if (repair->file != NULL && !qfs_key_is_past(repair->file))
       break;
     if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
-        qfs_record_owns(record, repair->chunk.version)) { /* others' may be leftovers */
+        /* A record on a node that is not a replica may be a stray. */
+        qfs_record_owns(record, repair->chunk.version)) {
       g_free(repair->file);
       repair->file = g_strdup(record->key);
     }
@@ -127,7 +132,8 @@ static void owner_told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     mark_lost(c, work);
 }
 
-/* Its name may be another one now. */
+/* Asks all trusted nodes which file owns the chunk. An owner found earlier is not reused,
+ * because the file may have been renamed. */
 static void find_owner(QfsCoordinator *c, Work *work) {
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   g_clear_pointer(&work->repair->file, g_free);
@@ -199,7 +205,8 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   work->epoch = c->view.epoch;
   work->holders = qfs_readable(c, repair->chunk.object.placement);
   work->asked = work->holders | (repair->subjects & qfs_peers_alive(c));
-  /* Before a row is called lost: nodes that are catching up may have the only good copy. */
+  /* Before a row is declared lost, ask all nodes: a node that is catching up may have the only
+   * good copy. */
   if (repair->needed != 0 && !BROKEN(lost_chunk_unsought))
     work->asked |= qfs_peers_alive(c);
   work->left = qfs_set_size(work->asked);

@@ -1,20 +1,23 @@
-/* compare_range.c - one range of rows, of records or of the names of chunk rows: do all that have
- * to hold them?
+/* compare_range.c - checks that all replicas have the same records, or the same chunk rows, in
+ * one range.
  *
- * One node tells where the range ends; then every in-sync node sums up what it has up to there and
- * what is settled, by the set of nodes that has to hold it. Holders whose sums differ list their
- * rows of the range. Each key that differs is looked at again under its lock (repair.c). Of chunk
- * rows more is there than anybody needs, at some nodes longer than at others. So all nodes are
- * asked for the records of the objects in question: of the rows of an index that are in such a
- * record's spans the newest counts, and one that some holder lacks is given to it (chunk.c).
+ * One node chooses the end of the range. Every in-sync node then computes digests of its durable
+ * rows in the range, one for each replica set. Replicas whose digests differ list their rows.
+ * Each key that differs is examined again under its lock (repair.c).
  *
- * Traffic makes sums differ, but nothing is changed for that.
+ * Nodes also have chunk rows that are no longer needed, and discard them at different times. For
+ * chunk rows that differ, all nodes are therefore asked for the records of the affected objects.
+ * For each chunk index, the newest row within a record's spans is needed, and is copied to any
+ * replica that lacks it (chunk.c).
+ *
+ * Concurrent writes can make digests differ, but never cause a row to be changed by mistake.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/protocol/range_digest.h"
 #include "storage/broken.h"
 
-/* Others may hold more rows of a range than the one that chose its end. */
+/* Row limit for the other nodes, which may have more rows in a range than the node that chose
+ * its end. */
 #define OTHERS_LIMIT 8000
 
 typedef enum {
@@ -28,34 +31,37 @@ typedef enum {
 
 struct QfsScrubRange {
   guint64 id;
-  QfsScrubPass pass; /* RECORDS or CHUNKS */
-  gboolean verify;   /* data of records is read, too */
-  /* directory -> QfsRecord, one of what is in it; NULL: they are not looked for */
+  QfsScrubPass pass; /* QFS_SCRUB_RECORDS or QFS_SCRUB_CHUNKS. */
+  gboolean verify;   /* The records' data is read and verified too. */
+  /* Maps a directory number to one QfsRecord in that directory. NULL if this scrub does not
+   * search for lost directories. */
   GHashTable *children;
   Stage stage;
-  QfsScrubPlace at, until; /* after, up to; until: none: to the last */
+  /* The range starts after `at` and ends with `until`. An empty `until` extends the range to the
+   * last row. */
+  QfsScrubPlace at, until;
   QfsNodeSet nodes;
-  guint first; /* node that chooses the end */
+  guint first; /* The node that chooses the end of the range. */
   guint waiting;
-  QfsNodeSet short_of;                /* nodes that did not get to the end */
-  GPtrArray *sums[QFS_NODES_MAX + 1]; /* QfsDigest by node */
-  GArray *differing;                  /* QfsNodeSet: holders whose sums differ */
+  QfsNodeSet short_of; /* Nodes that hit the row limit before the end of the range. */
+  GPtrArray *sums[QFS_NODES_MAX + 1]; /* Each node's digests (QfsDigest). */
+  GArray *differing;                  /* Replica sets (QfsNodeSet) whose digests differ. */
   QfsNodeSet listing;
-  GArray *rows;       /* Row, chunk rows that the ones listing have, in order */
-  GPtrArray *records; /* that name the objects of rows that some lack */
+  GArray *rows;       /* The chunk rows (Row) that the nodes have listed, sorted by name. */
+  GPtrArray *records; /* Records that refer to the objects with missing chunk rows. */
 };
 
-/* A chunk row by name. */
+/* The name of a chunk row, and the nodes that have the row. */
 typedef struct {
   QfsChunk name;
   QfsNodeSet at;
-  gboolean is_read; /* by some record */
+  gboolean is_read; /* Some record needs this row. */
 } Row;
 
 static void step(QfsCoordinator *c, QfsScrubRange *s);
 
 QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean orphans) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsScrubRange *s = g_new0(QfsScrubRange, 1);
   s->id = ++ids;
   s->pass = pass;
@@ -89,7 +95,7 @@ void qfs_scrub_range_free(QfsScrubRange *s) {
   g_free(s);
 }
 
-/* ---- requests ---- */
+/* ---- Requests to the nodes ---- */
 
 static QfsScrubRange *comparison_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
@@ -108,7 +114,7 @@ static gboolean has_end(const QfsScrubRange *s) {
   return s->until.key != NULL || !qfs_object_is_none(s->until.chunk.object);
 }
 
-/* A node got only so far: the range ends there, if it did not end before. */
+/* Shortens the range to the position that a node reached, unless the range already ends earlier. */
 static void shorten(QfsScrubRange *s, const QfsMessage *reply) {
   if (s->pass == QFS_SCRUB_RECORDS) {
     if (!has_end(s) || qfs_key_order(reply->until, s->until.key) < 0) {
@@ -141,7 +147,7 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   note_children(s, reply);
   qfs_scrub_take_bad_rows(c, peer, reply);
   if (c->scrub_range == NULL || c->scrub_range->id != id)
-    return; /* too many: the node failed */
+    return; /* The node failed because of too many corrupt rows, which ended the comparison. */
   if (s->stage != STAGE_LIST)
     c->scrub_state.rows += reply->limit;
   if (reply->more) {
@@ -165,8 +171,9 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&s->until.chunk));
 }
 
-/* What has greater numbers may be on its way to others. A record of before this life is not: the
- * start gave all that counted to all holders. */
+/* Returns the highest sequence number to compare. Later writes may still be in flight to some
+ * replicas. Records of earlier runs are always compared, because recovery has sent all valid
+ * ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
   return s->pass == QFS_SCRUB_RECORDS && !BROKEN(compare_leaves_out_earlier_lives)
              ? MAX(c->settled, QFS_SEQ(c->first_epoch, 0))
@@ -190,15 +197,17 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
   }
 }
 
-/* ---- records that differ ---- */
+/* ---- Records that differ ---- */
 
-/* Keys of the listed rows that are not the same at every holder. */
+/* Queues a repair for each listed key that is not identical on all of its replicas. */
 static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
-  g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal); /* key -> QfsDigest */
-  /* key -> holders that agree */
+  /* Maps each key to the first QfsDigest seen for it. */
+  g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+  /* Maps each key to the number of replicas that agree with the first digest. */
   g_autoptr(GHashTable) times = g_hash_table_new(g_str_hash, g_str_equal);
   const guint n = qfs_set_size(s->listing & s->nodes);
-  g_autoptr(GPtrArray) keys = g_ptr_array_new(); /* in the order in which they were met */
+  /* The keys in the order in which they were first seen. */
+  g_autoptr(GPtrArray) keys = g_ptr_array_new();
   for (guint node = 1; node <= QFS_NODES_MAX; node++)
     for (guint i = 0; s->sums[node] != NULL && i < s->sums[node]->len; i++) {
       QfsDigest *row = s->sums[node]->pdata[i];
@@ -219,13 +228,14 @@ static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
   }
 }
 
-/* ---- chunk rows that some lack ---- */
+/* ---- Chunk rows that some replicas lack ---- */
 
 static gint by_name(gconstpointer a, gconstpointer b) {
   return qfs_chunk_order(&((const Row *)a)->name, &((const Row *)b)->name);
 }
 
-/* The listed rows, each once, with who has it. */
+/* Returns the listed chunk rows in a new sorted array, each row once and with the set of nodes
+ * that have it. */
 static GArray *merge_rows(const QfsScrubRange *s) {
   g_autoptr(GArray) all = g_array_new(FALSE, FALSE, sizeof(Row));
   GArray *rows = g_array_new(FALSE, FALSE, sizeof(Row));
@@ -249,12 +259,15 @@ static GArray *merge_rows(const QfsScrubRange *s) {
   return rows;
 }
 
-/* What is not settled is on its way to the others. */
+/* Returns TRUE if a replica lacks a durable chunk row. A row that is not yet durable may still
+ * be in flight to that replica. */
 static gboolean is_lacking(const QfsCoordinator *c, const QfsScrubRange *s, const Row *row) {
   return (s->listing & s->nodes & ~row->at) != 0 && row->name.seq <= c->settled;
 }
 
-/* Patches go before the row below them: with that row alone a node would answer with old bytes. */
+/* Queues repairs for the needed rows of one chunk index that some replica lacks. Patches are
+ * queued before the row that they overlay, because a node with only that row would return old
+ * bytes. */
 static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, guint to) {
   const QfsObjectId object = g_array_index(s->rows, Row, from).name.object;
   for (guint k = 0; k < s->records->len; k++) {
@@ -290,7 +303,8 @@ static void repair_missing(QfsCoordinator *c, QfsScrubRange *s) {
   g_clear_pointer(&s->records, g_ptr_array_unref);
 }
 
-/* A past version that waits for its collector: its chunks may be going already. */
+/* Returns TRUE for a historical version that no snapshot needs. Its chunks may already be being
+ * discarded, and must not be restored. */
 static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
   g_autofree char *living = qfs_past_key_living(record->key, &until);
@@ -304,7 +318,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
-    /* others' may be leftovers */
+    /* Use only records from the key's replicas; a record on another node may be a stray. */
     if (qfs_set_has(qfs_holders(c, qfs_key_hash(record->key)), peer->index) &&
         !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
@@ -313,7 +327,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     step(c, s);
 }
 
-/* FALSE: no row is missing anywhere. */
+/* Asks all nodes for the records of the objects that have missing chunk rows. Returns FALSE if
+ * no row is missing. */
 static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
   g_autoptr(GPtrArray) objects = qfs_chunks_new();
   s->rows = merge_rows(s);
@@ -340,7 +355,7 @@ static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
   return TRUE;
 }
 
-/* ---- the course ---- */
+/* ---- The state machine ---- */
 
 void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPlace *at,
                            guint rows) {
@@ -366,7 +381,8 @@ static void orphans_searched(QfsCoordinator *c, gboolean all, gpointer data) {
     qfs_scrub_interrupt(c);
 }
 
-/* After what differs was repaired: a row that only one node has may be a leftover, and no child. */
+/* Searches for lost directories once all record repairs have finished. Before that, a row on a
+ * single node may be a leftover and not a real directory entry. */
 static void search_orphans(QfsCoordinator *c, gpointer data) {
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL)
@@ -407,7 +423,8 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
     /* fall through */
   case STAGE_OTHERS:
   case STAGE_ALL:
-    if (s->short_of != 0 && qfs_set_size(s->nodes) > 1) { /* the range became shorter: all anew */
+    /* The range was shortened, so ask all nodes again. */
+    if (s->short_of != 0 && qfs_set_size(s->nodes) > 1) {
       s->stage = STAGE_ALL;
       ask(c, s, s->nodes, OTHERS_LIMIT);
       break;

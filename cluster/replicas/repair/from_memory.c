@@ -1,10 +1,12 @@
-/* from_memory.c - a bad record of a key about which something is under way: replaced by the
- * newest acknowledged version, which is in memory.
+/* from_memory.c - repairs the corrupt record of a key that is being written, using the newest
+ * acknowledged version in memory.
  *
- * The key's lock is not waited for (repair.c), nor what is in flight: a write can't be compared
- * with a bad row, the node refuses it, and where a write quorum needs that node the write waits for
- * the row. What is in flight goes to the node after that; also what it had acknowledged of it, for
- * the row that is replaced may have been that.
+ * Unlike repair.c, this repair waits neither for the key's lock nor for the writes in flight. A
+ * node cannot compare a write with a corrupt row and refuses the write, so a write that needs
+ * this node for its quorum is itself waiting for the repair.
+ *
+ * Afterwards the writes in flight are sent to the node again. This includes writes that the node
+ * had already acknowledged, because the replaced row may have been one of them.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

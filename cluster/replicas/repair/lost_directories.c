@@ -1,12 +1,14 @@
-/* lost_directories.c - directories that were lost, while something in them was not.
+/* lost_directories.c - recreates lost directories whose entries have survived.
  *
- * A directory's record has other holders than what is in it. When all of them were evicted nobody
- * knows its name any more, but what is in it has its number. Only a loss leaves such orphans: a
- * directory is removed when it is empty, and nothing is made in one that is absent. So a directory
- * of that number is made in "lost+found", and called by it.
+ * A directory's record and its entries are stored on different replicas. If all replicas of the
+ * record are evicted, the directory's name is lost, but the keys of its entries still contain
+ * its number. Only data loss leaves such orphans, because a directory is removed only when it is
+ * empty, and nothing is created in a directory that does not exist. A directory with that number
+ * is therefore created in "lost+found", and is named after the number.
  *
- * That is an ordinary creation. With the lock of its name it looks once more whether something is
- * in it (QFS_CREATE_NOT_EMPTY): what users remove meanwhile comes before that, or after.
+ * This is an ordinary creation. Under the lock of the new name, it checks again that the
+ * directory has entries (QFS_CREATE_NOT_EMPTY), so a concurrent removal of entries is ordered
+ * either before or after it.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -16,8 +18,9 @@
 #define LOST_AND_FOUND "lost+found"
 
 typedef struct {
-  guint left;      /* directories still to be answered for */
-  gboolean failed; /* some could not be looked at, or not be made, for now */
+  guint left; /* Number of directories that are still being checked or created. */
+  /* Some directory could not be checked or created because of a temporary error. */
+  gboolean failed;
   QfsOrphansDone done;
   gpointer data;
 } Search;
@@ -25,7 +28,7 @@ typedef struct {
 typedef struct {
   Search *search;
   guint64 number;
-  QfsAttr attr; /* of what is in it */
+  QfsAttr attr; /* Attributes of one entry, whose owner the new directory gets. */
 } Lost;
 
 static void answered(QfsCoordinator *c, Search *search) {

@@ -1,29 +1,34 @@
-/* repair.c - one key is made the same at all its holders: rows that do not match their checksum,
- * and differences.
+/* repair.c - makes one key identical on all of its replicas, after a checksum error or a
+ * difference was found.
  *
- * Under the key's lock, so that no write of it is planned meanwhile, the in-sync holders are asked
- * what they hold. What should be there is decided by what they answer:
+ * The repair takes the key's lock, so that no write is prepared in the meantime, and asks the
+ * in-sync replicas for their rows. The correct version is chosen as follows:
  *
- *   - what was written since the settled mark is on its way to all of them, or was recovered: the
- *     newest one wins;
- *   - below the mark every holder has had it on stable storage. The newest version wins, unless
- *     more than half of the holders show that it was deleted and forgotten: they have no row, or an
- *     older version that was written later. A row that can't be read, and a version that it
- *     replaced, show no such thing. So neither a lost write nor a row that came back out of nothing
- *     spreads.
+ * - A version above the durable mark is in flight to all replicas or has been recovered. The
+ *   newest one wins.
+ * - A version below the durable mark has been on stable storage on every replica. The newest one
+ *   wins, unless more than half of the replicas show that it was deleted and its tombstone
+ *   collected. A replica shows this by having no row, or an older version that was written
+ *   later. An unreadable row proves nothing, and neither does a version that the candidate
+ *   replaced. In this way neither a lost write nor a resurrected row spreads.
  *
- * Then every holder is brought to that. A bad row is replaced only if it is still the one that was
- * looked at (storage/sqlite/bad_row.c); older rows are replaced by the usual rule; what more than
- * half lack goes. All that is durable before it counts: the settled mark promises it already.
+ * Every replica is then brought to that version. A corrupt row is replaced only if it is still
+ * the row that was inspected (storage/sqlite/bad_row.c). Older rows are replaced by the usual
+ * merge rule, and a row that more than half of the replicas lack is removed. Each change is
+ * written durably, because the durable mark already covers it.
  *
- * Who meets a bad row goes on elsewhere, or begins again; a row for which there is no good copy
- * stays as it is, and its reader gets an error, for what it says is not known to be superseded. A
- * catch-up, and whoever else has to read all rows, must go on: it waits until each holder has
- * answered or is given up. Then the newest copy counts that is at a node which is not read: one
- * that holds the key only since another holder left, or a holder that is catching up, perhaps the
- * very one that waits for the row. Without such a copy the record goes; for chunks see
- * chunk.c. Too many bad rows at a node, and it is rebuilt as a whole, if the others have all
- * that it has.
+ * A reader that meets a corrupt row tries another node or starts again. A row without a good
+ * copy stays in place and its readers get an error, because its content is not known to be
+ * superseded.
+ *
+ * A catch-up, or any other task that reads all rows, must nevertheless continue. The repair then
+ * waits until every replica has replied, or has been evicted or marked for a rebuild. It uses
+ * the newest copy on a node that does not serve reads: a stand-in, or a replica that is catching
+ * up, possibly the very node that waits for the row. If no such copy exists, the record is
+ * removed. For chunks, see chunk.c.
+ *
+ * A node with too many corrupt rows is rebuilt completely, provided that the other nodes have
+ * all of its data.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/requests/directories.h"
@@ -31,30 +36,31 @@
 
 #include <string.h>
 
-/* Keys that are being repaired at once. */
+/* Maximum number of concurrent repairs. */
 #define RUNNING_MAX 4
-/* A node with more bad rows than this since it was opened is rebuilt. */
+/* A node is rebuilt if it has reported more corrupt rows than this since it was opened. */
 #define BAD_ROWS_MAX 1000
 #define RETRY_FIRST_US (20 * 1000)
 #define RETRY_MAX_US (1000 * 1000)
-/* What has no good copy is looked at again so often, and catch-ups wait for a record that may
- * return with its node. */
+/* Interval at which rows without a good copy are checked again. Catch-ups also pause this long
+ * for a record that an unavailable node may still have. */
 #define LOST_PAUSE_US (1000 * 1000)
-/* Not more of it is remembered. */
+/* Maximum number of lost rows that are remembered. */
 #define LOST_MAX 1000
 
 typedef struct {
   gboolean bad;
   guint64 print;
-  QfsRecord *record; /* NULL: no row */
+  QfsRecord *record; /* The node's row, or NULL if it has none. */
 } Found;
 
 typedef struct {
-  QfsRepair *repair; /* NULL: it is over */
+  QfsRepair *repair; /* The repair that this attempt belongs to. */
   guint64 epoch;
   QfsNodeSet holders, asked, changed;
   guint left;
-  gboolean needed; /* something can't go on before: nodes that are not read were asked, too */
+  /* The row blocks other work, so nodes that do not serve reads were asked for copies too. */
+  gboolean needed;
   gboolean failed;
   Found at[QFS_NODES_MAX + 1];
 } Work;
@@ -79,14 +85,15 @@ void qfs_repairs_clear(QfsCoordinator *c) {
     repair_free(g_queue_pop_head(&c->repair.lost));
 }
 
-/* Have the others all that this node has? Else it is not given up for some rows. */
+/* Returns TRUE if the other nodes have all of this node's data. Otherwise the node must not be
+ * rebuilt merely because of some corrupt rows. */
 static gboolean is_dispensable(const QfsCoordinator *c, const QfsPeer *peer) {
   return BROKEN(last_holder_fails) ||
          qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED) & ~QFS_NODE_BIT(peer->index));
 }
 
-/* Who may have a copy, though some are not read: nodes that hold the key only since another holder
- * left, and holders that are catching up. */
+/* Returns the nodes that may have a copy of the key, including those that do not serve reads:
+ * stand-ins, and replicas that are catching up. */
 static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
   const QfsNodeSet stand_ins = qfs_holders(c, hash) & qfs_peers_in(c, PEER_TRUSTED);
   const QfsNodeSet owners =
@@ -94,7 +101,7 @@ static QfsNodeSet may_have_copies(const QfsCoordinator *c, guint64 hash) {
   return BROKEN(mend_asks_readable_alone) ? 0 : stand_ins | owners;
 }
 
-/* May a holder that was not asked have a good copy? */
+/* Returns TRUE if a replica that was not asked may still return with a good copy. */
 static gboolean may_return(const QfsCoordinator *c, guint64 hash, QfsNodeSet asked) {
   const QfsNodeSet away = qfs_placement_holders(hash, c->view.base, qfs_replicas(c)) & ~asked;
   for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1) {
@@ -105,7 +112,7 @@ static gboolean may_return(const QfsCoordinator *c, guint64 hash, QfsNodeSet ask
   return FALSE;
 }
 
-/* ---- what should be there ---- */
+/* ---- Choosing the correct version ---- */
 
 static guint lacking(const Work *work, const QfsRecord *version) {
   guint n = 0;
@@ -118,7 +125,9 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   return n;
 }
 
-/* FALSE: nobody has anything that can be read. *out_winner (borrowed) NULL: no row. */
+/* Chooses the correct version from the replicas' rows. Sets *out_winner to that version
+ * (borrowed), or to NULL if the key should have no row. Returns FALSE if the row is unreadable
+ * on every replica. */
 static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winner) {
   const guint n = qfs_set_size(work->holders);
   gboolean readable = FALSE;
@@ -139,8 +148,9 @@ static gboolean decide(QfsCoordinator *c, const Work *work, QfsRecord **out_winn
   return readable;
 }
 
-/* The newest copy at nodes that are not read (borrowed); NULL: there is none. What a node that is
- * catching up wrote last may never have been acknowledged: it counts only if there is no other. */
+/* Returns the newest copy (borrowed) on the nodes that do not serve reads, or NULL if there is
+ * none. The last writes of a node that is catching up may never have been acknowledged, so they
+ * are used only if no other copy exists. */
 static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
   QfsRecord *certain = NULL, *doubtful = NULL;
   for (QfsNodeSet rest = work->asked & ~work->holders; rest != 0; rest &= rest - 1) {
@@ -158,7 +168,7 @@ static QfsRecord *copy_of_others(const QfsCoordinator *c, const Work *work) {
   return certain != NULL || BROKEN(mend_drops_doubtful_copy) ? certain : doubtful;
 }
 
-/* ---- bringing the holders to it ---- */
+/* ---- Writing the correct version to the replicas ---- */
 
 static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
   return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL &&
@@ -181,7 +191,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     work->changed |= QFS_NODE_BIT(peer->index);
     c->stat.repaired_records++;
   } else {
-    work->failed = TRUE; /* or the row is another one now: looked at again */
+    work->failed = TRUE; /* The request failed or the row has changed, so the repair is retried. */
   }
   if (--work->left == 0)
     work_over(c, op);
@@ -237,11 +247,11 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
       continue;
     if (message->records->len > 0 && message->records->pdata[message->records->len - 1] == winner &&
         qfs_set_has(lack, node)) {
-      work->failed = TRUE; /* what must be there first is on its way */
+      work->failed = TRUE; /* The record's prerequisites have not reached this node yet. */
       qfs_message_free(message);
       continue;
     }
-    op->sent = TRUE; /* the lock is kept until it was answered */
+    op->sent = TRUE; /* Keep the key's lock until the node has replied, even after a timeout. */
     work->left++;
     qfs_rpc_send(c, &c->peer[node], message, fixed, qfs_op_ref(op));
   }
@@ -266,7 +276,9 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   gboolean readable = decide(c, work, &winner);
-  /* What others plan on is what holders have had, or it is younger than the mark. */
+  /* Writers build on the acknowledged version in memory, so the repair must agree with it. That
+   * version wins if it is above the durable mark; otherwise it must equal the version on the
+   * replicas. */
   if (key->have_base && key->acked != NULL && key->acked->seq > c->settled &&
       qfs_record_compare(key->acked, winner) >= 0)
     winner = key->acked;
@@ -288,7 +300,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     fix(c, op, winner);
 }
 
-/* ---- looking ---- */
+/* ---- Inspecting the replicas ---- */
 
 static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsOp *op = data;
@@ -333,9 +345,10 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
   }
 }
 
-/* ---- the list of what is to be repaired ---- */
+/* ---- The repair queue ---- */
 
-/* What needs the row waits, or its node fails, if the others have all that it has. */
+/* Handles a lost record that blocks other work. Each node with the corrupt row is rebuilt if the
+ * other nodes have all of its data, and catch-ups are paused. */
 static void give_up(QfsCoordinator *c, QfsRepair *repair, const char *reason) {
   for (QfsNodeSet rest = repair->key != NULL ? repair->needed & qfs_peers_alive(c) : 0; rest != 0;
        rest &= rest - 1) {
@@ -362,12 +375,13 @@ static gboolean is_lost_file(const GQueue *repairs, const char *file) {
   return FALSE;
 }
 
-/* It is looked at again: the file may be deleted or written anew, or a good copy return. */
+/* Moves a repair without a good copy to the list of lost rows. The row is checked again later,
+ * because the file may be deleted or rewritten, or a good copy may return. */
 static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   char *what = repair->key != NULL ? "its record" : "some of its data";
   if (!repair->lost) {
     c->stat.lost_rows++;
-    /* one line for each file */
+    /* Log only one line per file. */
     if (!is_lost_file(&c->repair.lost, file_of(repair)) &&
         !is_lost_file(&c->repair.queue, file_of(repair)))
       qfs_key_find_path(c, file_of(repair), tell_lost, what);
@@ -411,7 +425,7 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
                      const GQueue *repairs) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    /* A past version is no file that anybody could restore or delete. */
+    /* Leave out historical versions, which a user can neither restore nor delete. */
     if (repair->lost && file_of(repair) != NULL && !qfs_key_is_past(file_of(repair)) &&
         g_hash_table_add(seen, (gpointer)file_of(repair)))
       g_ptr_array_add(files, qfs_key_path(c, file_of(repair)));
@@ -431,7 +445,8 @@ void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < LOST_MAX);
   repair->running = FALSE;
   c->repair.running--;
-  /* What is wrong at a node that is gone is found again when it is back. */
+  /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
+   * returns. */
   if (is_lost) {
     keep_lost(c, repair);
   } else if (status == QFS_OK || status == QFS_IO ||
@@ -445,8 +460,8 @@ void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
     qfs_wake_at(c, repair->at_us);
   }
   qfs_waiters_resume(c, &c->repair.waiters);
-  /* also if the row was found to be good: it may have been repaired before the refusal was heard
-   * of */
+  /* Resend the writes that the corrupt row blocked. Do so even if the row was found to be good,
+   * because it may have been repaired before the node's refusal arrived. */
   if (waited_for)
     qfs_writes_dispatch(c);
 }
@@ -478,8 +493,9 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair_step(c, op);
 }
 
-/* A row that was found bad while its key's lock is waited for: who has the lock may wait for the
- * row. TRUE: one is begun anew, without the lock. */
+/* Aborts a repair that waits for a key's lock if the row can now be repaired from memory. The
+ * lock's owner may itself be waiting for the row, which would deadlock. Returns TRUE if a repair
+ * was aborted; it restarts without the lock. */
 static gboolean gives_up_lock(QfsCoordinator *c) {
   for (GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     QfsRepair *repair = link->data;
@@ -514,7 +530,7 @@ void qfs_repairs_consider(QfsCoordinator *c) {
       qfs_wake_at(c, repair->at_us);
     else if (qfs_readable(c, repair->hash) != 0) {
       repair_start(c, repair);
-      link = NULL; /* the list may have changed; more after the next event */
+      link = NULL; /* The queue may have changed. Start further repairs after the next event. */
       qfs_wake_at(c, now_us);
     }
   }
@@ -545,7 +561,8 @@ static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
   return repair;
 }
 
-/* Of a long value that is damaged the log names one chunk at each node. */
+/* Returns TRUE if a corrupt chunk of the same object on this node has already been logged. The
+ * log names only one chunk per value and node. */
 static gboolean is_told(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
   for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
@@ -559,8 +576,8 @@ static gboolean is_told(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet 
 void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
                         const char *reason) {
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
-  /* Where too few are in sync, those who catch up are waited for, and they for this row: the others
-   * must do. */
+  /* If too few nodes are in sync, the store waits for catch-ups, which in turn wait for this
+   * row. A repair cannot run then, so rebuild the node and rely on the others. */
   gboolean urgent = needed && !qfs_view_allows(c, qfs_peers_in(c, PEER_TRUSTED));
   if (c->recovery != NULL || !c->serving || urgent ||
       (peer->bad_rows >= BAD_ROWS_MAX && is_dispensable(c, peer))) {

@@ -1,109 +1,162 @@
-/* repair.h - looking for damage and differences, and repairing them: repair*.c, scrub.c,
- * compare_range.c. */
+/* repair.h - finding and repairing corrupt rows and differences between replicas.
+ *
+ *   repair.c            keeps the queue of repairs, and repairs records
+ *   chunk.c             repairs chunk rows
+ *   from_memory.c       repairs the record of a key that is being written
+ *   scrub.c             schedules and runs scrubs
+ *   compare_range.c     compares one range of rows across the replicas
+ *   lost_directories.c  recreates lost directories in lost+found
+ *
+ * A corrupt row is replaced only if it has not changed since it was inspected, and the
+ * replacement is durable before the repair counts as done. The coordinator owns each QfsRepair.
+ *
+ * All functions run inside a coordinator event and never block. A repair that fails temporarily
+ * is retried. A row without a good copy is logged as lost and checked again periodically.
+ */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
 
 G_BEGIN_DECLS
 
-/* `peer` has this row, and it does not match its checksum. `needed`: something other than a direct
- * read met it, and must go on though there is no good copy. */
+/* Reports that a row on `peer` does not match its checksum. Queues a repair, or marks the node
+ * for a rebuild if the row cannot be repaired on its own. `needed` means that the row was met by
+ * something other than a direct read, such as a catch-up, which must continue even if no good
+ * copy exists. */
 void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad, gboolean needed,
                         const char *reason);
-/* The holders of `key` differ, or so it seemed without its lock. */
+/* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
+ * the key's lock. */
 void qfs_repair_key(QfsCoordinator *c, const char *key);
-/* Some record has this chunk row, and not all of its holders have it. */
+/* Queues a repair of a chunk row that belongs to a record but is missing from some replica. */
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row);
 struct QfsRepair {
-  char *key;           /* NULL: of a chunk row */
-  QfsChunk chunk;      /* no data */
-  guint64 hash;        /* who holds it */
-  QfsNodeSet subjects; /* nodes to look at beside the holders */
-  QfsNodeSet reported; /* of them: told of a bad row */
-  QfsNodeSet told;     /* ... ever */
-  QfsNodeSet needed;   /* of them: something can't go on before */
-  gboolean missing;    /* a chunk row that a record has, and that some holder seemed to lack */
-  char *file;    /* of a chunk: the key that has it, as far as it was looked for; NULL: none */
-  gboolean lost; /* there was no good copy when it was looked at last */
+  char *key;           /* The key to repair, or NULL for the repair of a chunk row. */
+  QfsChunk chunk;      /* Name of the chunk row to repair, without data. */
+  guint64 hash;        /* Placement hash, which determines the row's replicas. */
+  QfsNodeSet subjects; /* Nodes to inspect in addition to the row's replicas. */
+  QfsNodeSet reported; /* Nodes that have reported the row as corrupt. */
+  /* Nodes that have ever reported the row. Unlike `reported`, this set is never cleared. */
+  QfsNodeSet told;
+  QfsNodeSet needed; /* Nodes on which the corrupt row blocks other work, such as a catch-up. */
+  gboolean missing;  /* The chunk row belongs to a record, and some replica appeared to lack it. */
+  /* For a chunk row: the key of the file that owns it, or NULL if no owner has been found. */
+  char *file;
+  gboolean lost; /* The last inspection found no good copy of the row. */
   gboolean running;
-  QfsOp *op; /* running, and waiting for the key's lock */
+  QfsOp *op; /* The repair's operation while it waits for the key's lock; otherwise NULL. */
   gint64 at_us;
   guint tries;
 };
-/* More rows than this that can't be reached by the names they tell, and the node is rebuilt. */
+/* A node is rebuilt when this many of its corrupt rows cannot be found under the names that they
+ * report. */
 #define QFS_UNREACHABLE_ROWS_MAX 3
+/* Ends one attempt at a repair, and may free `repair`. QFS_OK means that the repair is done,
+ * QFS_IO that no good copy exists, and any other status that the attempt should be repeated. */
 void qfs_repair_over(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
-void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair); /* chunk.c */
-/* from_memory.c: of a bad record, is the version in memory that belongs there? Then the
- * key's lock is not needed. */
+/* Starts the repair of a chunk row, which ends with qfs_repair_over(). */
+void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair);
+/* Returns TRUE if the correct version of a corrupt record is in memory, so that the record can
+ * be repaired without the key's lock. */
 gboolean qfs_repair_is_known(QfsCoordinator *c, const QfsRepair *repair);
+/* Starts the repair of a corrupt record from the version in memory. The repair ends with
+ * qfs_repair_over(). */
 void qfs_repair_known_start(QfsCoordinator *c, QfsRepair *repair);
-/* It told of a bad row and has none by that name: the name is damaged, too, and the row can't be
- * reached. */
+/* Notes that a node reported a corrupt row but has no row of that name. The name itself must be
+ * damaged, so the row cannot be repaired. A node with several such rows is rebuilt. */
 void qfs_repair_unreachable(QfsCoordinator *c, QfsPeer *peer);
+/* Starts queued repairs that are due, if the store can be written. */
 void qfs_repairs_consider(QfsCoordinator *c);
-/* The key was changed: was something lost that it had, it may be so no more. */
+/* Called when `key` has changed. Checks the key's lost rows again, because they may no longer be
+ * needed. */
 void qfs_repairs_look_again(QfsCoordinator *c, const char *key);
-/* Paths of files with data of which no good copy is left, each once (element-type char *, newly
- * allocated). */
+/* Returns the paths of all files that have data without a good copy, each path once. The caller
+ * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
-gboolean qfs_repairs_records(const QfsCoordinator *c); /* are records waiting to be repaired? */
+/* Returns TRUE if the repair of some record is queued or running. */
+gboolean qfs_repairs_records(const QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);
-/* ---- looking for damage and differences: scrub.c, compare_range.c ---- */
+/* ---- Searching for damage and differences: scrub.c, compare_range.c ---- */
 
-/* Records are compared, then the names of chunk rows, then chunks are verified node by node. */
+/* The passes of a scrub. It compares the records, then compares the names of the chunk rows, and
+ * finally verifies the chunk data on each node. */
 typedef enum { QFS_SCRUB_RECORDS, QFS_SCRUB_CHUNKS, QFS_SCRUB_DATA, QFS_SCRUB_OVER } QfsScrubPass;
 typedef struct {
   QfsScrubPass pass;
-  char *key;      /* RECORDS: this one and those before it are done; NULL: none is */
-  QfsChunk chunk; /* the others: the same of the row of this name; object none: none is */
-  guint node;     /* DATA: its rows */
+  char *key; /* In the record pass: the last key that has been compared, or NULL at the start. */
+  /* In the chunk passes: the last chunk row that has been handled. At the start it has no
+   * object. */
+  QfsChunk chunk;
+  guint node; /* In the data pass: the node whose chunks are being verified. */
 } QfsScrubPlace;
 typedef struct {
-  gboolean forced, forced_verify; /* by command */
-  gboolean due;                   /* by schedule */
-  gboolean compare;               /* a node came back */
-  gboolean lost;       /* nodes were evicted since a run came to its end: directories may be lost */
-  guint64 remade_told; /* directories made anew that the log told of */
-  gint64 at_us;        /* the next one by schedule */
-  gboolean resumes, verifying; /* a run was interrupted, at: */
+  /* An operator has requested a scrub; with forced_verify, one that also verifies all data. */
+  gboolean forced, forced_verify;
+  gboolean due;     /* A scheduled scrub is due. */
+  gboolean compare; /* A comparison of the replicas is due because a node has returned. */
+  /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
+  gboolean lost;
+  guint64 remade_told; /* Number of recreated directories that have been logged. */
+  gint64 at_us;        /* Time of the next scheduled scrub. */
+  /* `resumes` is set if a scrub was interrupted and will continue from the position `at`.
+   * `verifying` is set if that scrub verifies all data. */
+  gboolean resumes, verifying;
   QfsScrubPlace at;
-  guint64 rows; /* looked at in this run */
+  guint64 rows; /* Number of rows examined in the current scrub. */
   guint64 bad_before, repaired_before;
-  guint64 runs;       /* that came to their end */
-  gint64 last_ms;     /* wall clock; 0: none yet */
-  gint64 scrubbed_ms; /* the same of the last one that verified all data, in earlier lives, too */
+  guint64 runs;   /* Number of completed scrubs. */
+  gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */
+  /* Wall-clock time at which the last scrub that verified all data ended, even before a restart. */
+  gint64 scrubbed_ms;
   gboolean last_verified;
   guint64 last_bad, last_repaired, last_lost;
 } QfsScrubState;
+/* Starts or continues a scrub if one is due and possible. */
 void qfs_scrub_consider(QfsCoordinator *c);
-void qfs_scrub_stop(QfsCoordinator *c); /* it goes on when it can */
+/* Suspends the running scrub, which later resumes from the same position. */
+void qfs_scrub_stop(QfsCoordinator *c);
 void qfs_scrub_clear(QfsCoordinator *c);
+/* Schedules a comparison of the replicas after a node is back in sync. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);
-/* all is compared from the beginning, and lost directories are made anew */
+/* Called after data was lost. Schedules a new comparison of all rows from the beginning, which
+ * also recreates lost directories. */
 void qfs_scrub_after_loss(QfsCoordinator *c);
-const char *qfs_scrub_reason(const QfsCoordinator *c); /* what it waits for; NULL: for nothing */
-guint qfs_scrub_progress(const QfsCoordinator *c);     /* percent */
+/* Returns a static text that names the condition a running or requested scrub is waiting for, or
+ * NULL if it is not waiting. */
+const char *qfs_scrub_reason(const QfsCoordinator *c);
+/* Returns the progress of the current scrub in percent. */
+guint qfs_scrub_progress(const QfsCoordinator *c);
+/* Serves an operator's request for a scrub. The request is answered at once, and the scrub runs
+ * in the background. */
 void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request);
-/* The rows after `at` are compared, at most `rows` of them, and with `orphans` their directories
- * are looked for: compare_range.c. Ends with qfs_scrub_range_done, which moves `at` on, or with
- * qfs_scrub_interrupt; qfs_scrub_stop ends it, too. */
+/* Creates the state for comparing ranges of rows in one scrub pass. With `verify`, the records'
+ * data is checked too. With `orphans`, the comparison also checks that each record's directory
+ * exists. */
 QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean orphans);
-void qfs_scrub_range_free(QfsScrubRange *range); /* accepts NULL */
+/* Frees a range comparison. `range` may be NULL. */
+void qfs_scrub_range_free(QfsScrubRange *range);
+/* Compares about `rows` rows after the position `at`. The comparison ends with a call to
+ * qfs_scrub_range_done() or qfs_scrub_interrupt(). qfs_scrub_stop() cancels it. */
 void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *range, const QfsScrubPlace *at,
                            guint rows);
-/* `end`: the place up to which rows were compared; NULL: all were. */
+/* Advances the scrub after a range has been compared. `end` is the position reached, or NULL if
+ * the pass is complete. */
 void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end);
-gboolean qfs_scrub_goes_on(QfsCoordinator *c); /* FALSE: it was interrupted */
+/* Returns TRUE if the scrub may continue. Otherwise interrupts the scrub and returns FALSE. */
+gboolean qfs_scrub_goes_on(QfsCoordinator *c);
+/* Suspends the running scrub and schedules an attempt to resume it. */
 void qfs_scrub_interrupt(QfsCoordinator *c);
+/* Queues a repair for each corrupt row that a node lists in its reply. */
 void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 
-/* ---- lost directories: lost_directories.c ---- */
+/* ---- Lost directories: lost_directories.c ---- */
 
-/* `all`: each is there now, or can't be made. */
+/* Receives the result of qfs_orphans_search(). `all` is TRUE if each directory now exists or can
+ * never be created, and FALSE if the search must be repeated. */
 typedef void (*QfsOrphansDone)(QfsCoordinator *c, gboolean all, gpointer data);
-/* children: number of a directory -> a record in it (QfsRecord *); only read before the return.
- * Those directories that are absent are made anew. `done` may be called at once. */
+/* Recreates in lost+found those directories in `children` that do not exist. `children` maps a
+ * directory number to one QfsRecord in that directory, and is not used after the function
+ * returns. `done` may be called before the function returns. */
 void qfs_orphans_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,
                         gpointer data);
 

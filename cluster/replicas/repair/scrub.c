@@ -1,20 +1,20 @@
-/* scrub.c - anti-entropy: do all holders of every key hold the same?
+/* scrub.c - checks that all replicas of every key have the same data (anti-entropy).
  *
- * A run goes through the rows in steps, in the order in which nodes keep them: first records are
- * compared, range by range, then the names of chunk rows (compare_range.c). Rows that do not match
- * their checksum are told beside the sums. Then a scrub has each node read all its chunk rows.
+ * A scrub walks through the rows in steps, in the nodes' storage order. It compares the records
+ * range by range, and then the names of the chunk rows (compare_range.c). Along with their
+ * digests, nodes report the rows that do not match their checksum. A verifying scrub finally has
+ * each node read all of its chunks. There are two commands:
  *
- *   repair   compares the versions of all keys and the names of all chunk rows; reads what is
- *            before the data of each row
- *   scrub    the same, and reads and verifies every byte
+ *   repair  compares all records and the names of all chunk rows, without reading their data
+ *   scrub   does the same, and also reads and verifies every byte
  *
- * Both make directories anew that were lost while something in them was not (lost_directories.c);
- * so does the first run after an eviction.
+ * Both commands recreate lost directories that still have entries (lost_directories.c), and so
+ * does the first comparison after an eviction.
  *
- * A run takes place while the in-sync nodes are all there and hold everything (waits_for). It
- * begins by command; by schedule (a scrub); and after a node has come back (a repair). Those that
- * nobody waits for leave pauses, longer ones while there is traffic. When the view changes the run
- * goes on from where it was.
+ * A scrub runs only while all in-sync nodes are available and have all their data (waits_for).
+ * It starts on request, on schedule (with verification), or after a node has returned (without).
+ * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
+ * view change, the scrub resumes where it stopped.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -22,13 +22,14 @@
 #define PAGE_ROWS 256
 #define PAGE_ROWS_FAST 1000
 #define CHUNKS_LIMIT 16
-/* A start has other things to do first. */
+/* Minimum delay in seconds between startup and the first scheduled scrub, because startup has
+ * more urgent work. */
 #define AFTER_START_S 600
-/* Between steps that nobody waits for. */
+/* Pause between the steps of a background scrub. */
 #define PAUSE_US (20 * 1000)
 #define PAUSE_BUSY_US (200 * 1000)
 #define LOOK_US (20 * 1000)
-/* No further than this ahead of what is being repaired. */
+/* The scrub pauses while more repairs than this are queued. */
 #define REPAIRS_MAX 64
 
 typedef enum { STAGE_WAITING, STAGE_PAUSE, STAGE_REPAIRING } Stage;
@@ -37,7 +38,7 @@ struct QfsScrub {
   guint64 id;
   guint64 epoch;
   gboolean verify, fast;
-  Stage stage; /* WAITING: for answers */
+  Stage stage; /* STAGE_WAITING means that replies from nodes are outstanding. */
   QfsScrubPlace at;
   gint64 next_us;
 };
@@ -54,7 +55,7 @@ void qfs_scrub_stop(QfsCoordinator *c) {
   g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
   if (s == NULL)
     return;
-  /* It goes on from here. */
+  /* Save the position so that the scrub can resume from it. */
   g_free(c->scrub_state.at.key);
   c->scrub_state.at = s->at;
   s->at.key = NULL;
@@ -67,7 +68,7 @@ void qfs_scrub_interrupt(QfsCoordinator *c) {
   qfs_wake_at(c, c->env->now_us(c->env) + LOOK_US);
 }
 
-/* ---- when ---- */
+/* ---- Conditions for running a scrub ---- */
 
 static const char *waits_for(const QfsCoordinator *c) {
   if (!c->serving || c->recovery != NULL)
@@ -98,7 +99,7 @@ guint qfs_scrub_progress(const QfsCoordinator *c) {
   return (guint)MIN(c->scrub_state.rows * 100 / MAX(total, 1), 99);
 }
 
-/* ---- requests ---- */
+/* ---- Corrupt rows reported by nodes ---- */
 
 void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   for (guint i = 0; reply->bad_rows != NULL && i < reply->bad_rows->len; i++) {
@@ -111,7 +112,7 @@ void qfs_scrub_take_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
   }
 }
 
-/* ---- the course ---- */
+/* ---- The state machine ---- */
 
 static void take_pause(QfsCoordinator *c, QfsScrub *s) {
   s->stage = STAGE_PAUSE;
@@ -171,7 +172,7 @@ static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
   else
     qfs_scrub_interrupt(c);
   if (!ok || c->scrub == NULL || c->scrub->id != *id)
-    return; /* too many: the node failed */
+    return; /* The scrub was interrupted, possibly because the node had too many corrupt rows. */
   c->scrub_state.rows += reply->limit;
   const QfsChunk *last =
       reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
@@ -264,7 +265,7 @@ static void step(QfsCoordinator *c) {
 }
 
 static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
-  static guint64 ids; /* only compared for equality */
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsScrubState *state = &c->scrub_state;
   QfsScrub *s = g_new0(QfsScrub, 1);
   s->id = ++ids;
@@ -289,8 +290,8 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
   step(c);
 }
 
-/* Until the first one by schedule. The period goes on from life to life, or who is restarted daily
- * would never see its end. */
+/* Returns the number of seconds until the first scheduled scrub. The period continues across
+ * restarts; otherwise a store that is restarted daily would never be scrubbed. */
 static gint64 first_wait_s(const QfsCoordinator *c) {
   const gint64 period_s = c->config.scrub_period_s, last_ms = c->scrub_state.scrubbed_ms;
   if (BROKEN(scrub_period_restarts))
@@ -333,7 +334,8 @@ void qfs_scrub_consider(QfsCoordinator *c) {
   scrub_start(c, verify, state->forced);
 }
 
-/* A node came back: what no number explains is looked for. */
+/* After a node has returned, compare the replicas to find differences that a catch-up by
+ * sequence number cannot detect. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
   if (c->serving)
     c->scrub_state.compare = TRUE;
@@ -357,7 +359,8 @@ void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
   gboolean verify = (request->flags & QFS_SCRUB_VERIFY) != 0;
   state->forced_verify = verify || (state->forced && state->forced_verify);
   state->forced = TRUE;
-  qfs_scrub_stop(c); /* one that nobody waited for began earlier */
+  /* Abort any running scrub, so that the requested one examines all rows from the beginning. */
+  qfs_scrub_stop(c);
   state->resumes = FALSE;
   qfs_wake_at(c, c->env->now_us(c->env));
   request->status = QFS_OK;

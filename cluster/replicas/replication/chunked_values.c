@@ -1,22 +1,26 @@
-/* chunked_values.c - chunked values: which nodes have which chunks, who still reads them, what is
- * garbage.
+/* chunked_values.c - tracks which nodes have an object's chunks, who reads them, and which
+ * chunks are garbage.
  *
- * Chunk rows carry the number of the write that brought them, and a read of a version takes, of the
- * rows that its spans have (storage/record/spans.h), the newest; so an overwritten chunk stays
- * readable for the old version until it is discarded, which happens only when the version that
- * replaced it is settled (else a power failure could bring the old record back without its chunks)
- * and nobody pins the object. Rows that no record has harm nobody: cluster/replicas/gc/chunks.c finds those that no
- * garbage entry knows of.
+ * Each chunk row carries the number of the write that created it. A read of a version takes the
+ * newest row whose number lies within the version's spans (storage/record/spans.h). An
+ * overwritten chunk therefore stays readable for the old version until it is discarded.
+ *
+ * A chunk is discarded only when no reader pins the object and the replacing version is durable.
+ * Otherwise a power failure could restore the old record without its chunks. Rows that no record
+ * refers to are harmless; cluster/replicas/gc/chunks.c finds those that are not in the garbage
+ * queue.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 typedef struct {
   guint64 seq;
-  guint64 round;  /* of settling that began when the operation was at all holders; 0: not yet */
-  guint64 intent; /* or 0 */
+  /* The first sync round that began after operation `seq` had reached all replicas, or 0 if none
+   * has begun yet. */
+  guint64 round;
+  guint64 intent; /* ID of the intent to remove, or 0 if this entry discards chunks. */
   QfsDiscard discard;
-  guint64 from; /* of QFS_DISCARD_OLDER */
+  guint64 from; /* For QFS_DISCARD_OLDER: rows with a lower write number are kept. */
   QfsObjectId id;
   GPtrArray *chunks;
 } Garbage;
@@ -78,7 +82,7 @@ void qfs_coordinator_discard(QfsCoordinator *c, QfsObjectId id) {
   qfs_garbage_collect(c);
 }
 
-/* ---- chunks on their way ---- */
+/* ---- Chunk writes in flight ---- */
 
 typedef struct {
   gpointer data;
@@ -150,7 +154,7 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
   return nodes;
 }
 
-/* ---- garbage ---- */
+/* ---- Garbage ---- */
 
 void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
                      GPtrArray *chunks) {
@@ -190,9 +194,10 @@ gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
   return FALSE;
 }
 
-/* Who was lost meanwhile is asked for its intents when it returns. A node that refused keeps its
- * intent, and a later start would roll it forward, though its keys may be deleted and forgotten by
- * then: it is asked again. */
+/* Handles a node's reply to the removal of an intent. If the node refused, the removal is queued
+ * again: a later recovery would roll the leftover intent forward, even if its keys had been
+ * deleted and their tombstones collected. A node that was lost instead is asked for its intents
+ * when it returns. */
 static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
   c->intents_leaving--;
@@ -201,7 +206,8 @@ static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 }
 
 static void intent_send(QfsCoordinator *c, guint64 id) {
-  /* Or a node that becomes a holder later would be given the intent again. */
+  /* Drop the retained write, or a node that later becomes a replica would receive the intent
+   * again. */
   if (!BROKEN(intent_sent_again))
     qfs_write_forget(c, id);
   for (QfsNodeSet nodes = qfs_peers_alive(c); nodes != 0; nodes &= nodes - 1) {
@@ -237,9 +243,9 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
   }
 }
 
-/* Some holder, perhaps one that has become one since, does not have yet what makes it garbage, and
- * may need it until then. Not by the settled mark: one write that waits for space must not keep all
- * other space from being freed. */
+/* Returns TRUE if some replica, possibly a new one, still lacks the write that made this entry
+ * garbage, and so may still need the chunks or the intent. The durable mark is not used here,
+ * because one write that waits for disk space must not prevent all other space from being freed. */
 static gboolean is_told(QfsCoordinator *c, const Garbage *garbage) {
   return (qfs_write_is_under_way(c, garbage->seq) && !BROKEN(garbage_before_new_holders)) ||
          (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent));
@@ -282,16 +288,16 @@ void qfs_garbage_collect(QfsCoordinator *c) {
   }
 }
 
-/* ---- what rows may yet come to light ---- */
+/* ---- Write numbers, and chunk rows of unfinished writes ---- */
 
 guint64 qfs_next_write(QfsCoordinator *c) {
-  /* The view is durable at a majority, so the next life's epoch is greater: no number is given
-   * twice. */
+  /* The view is durable on a majority, so the next run has a greater epoch and no write number
+   * is ever reused. */
   return QFS_SEQ(c->view.epoch, ++c->counter);
 }
 
 void qfs_writes_uncertain(QfsCoordinator *c) {
-  /* an epoch's first counter is 1 at least */
+  /* Counters start at 1, so all write numbers of the next epoch are above this bound. */
   c->chunks.extend_above = QFS_SEQ(c->epoch_seen + 1, 0);
   g_hash_table_remove_all(c->chunks.given_up);
   QFS_ANNOUNCE(chunks_uncertain, c);

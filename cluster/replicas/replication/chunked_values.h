@@ -1,5 +1,15 @@
-/* chunked_values.h - chunks of values, and what becomes of those that no record has:
- * chunked_values.c, cluster/replicas/gc/chunks.c. */
+/* chunked_values.h - chunk writes, pins and garbage collection for large values.
+ *
+ * An object is the set of chunks of one large value. chunked_values.c tracks the chunk writes in
+ * flight and a queue of chunks that are known to be garbage. cluster/replicas/gc/chunks.c
+ * searches the nodes for orphaned chunks that this queue does not know about.
+ *
+ * Invariant: a queued chunk is discarded only after the operation that made the chunk obsolete
+ * is durable on all replicas, and only while no reader has pinned the object.
+ *
+ * All functions run inside a coordinator event and never block. A chunk write reports failure
+ * through its callbacks; the other functions cannot fail.
+ */
 #pragma once
 
 #include "cluster/replicas/replication/replicated_write.h"
@@ -9,69 +19,94 @@ G_BEGIN_DECLS
 typedef struct {
   QfsObjectId id;
   guint pins;
-  GPtrArray *writes; /* chunk writes not complete */
+  GPtrArray *writes; /* Chunk writes that have not yet reached all replicas. */
 } QfsObject;
 
+/* Returns the in-memory state of an object (borrowed), or NULL if the coordinator has none. */
 QfsObject *qfs_object_find(QfsCoordinator *c, QfsObjectId id);
+/* Returns the in-memory state of an object (borrowed), and creates the state if necessary. */
 QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id);
+/* Frees the in-memory state of an object if the object has no pins and no writes in flight. */
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object);
-/* Chunks write; registers it with its object until complete. */
+/* Starts a replicated write of `chunks` and takes ownership of the array. The write stays
+ * registered with its object until all replicas have the chunks. Either callback may be NULL.
+ * Without `on_refused`, the write waits for disk space instead of failing. */
 QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, GPtrArray *chunks,
                                            gboolean durable, gpointer data, QfsWriteDone on_quorum,
                                            QfsWriteDone on_refused);
-/* Chunk writes that are not at all holders: known to their object. */
+/* Registers an incomplete chunk write with its object, so that records and reads of the object
+ * wait for the chunks. */
 void qfs_object_add_write(QfsCoordinator *c, QfsReplicatedWrite *write);
-/* does nothing when it is not there */
+/* Unregisters a chunk write from its object. Does nothing if the write is not registered. */
 void qfs_object_remove_write(QfsCoordinator *c, QfsReplicatedWrite *write);
-/* Nodes that have every chunk of the object up to write number `version`. */
+/* Returns the readable nodes that have every chunk of the object up to write number `version`. */
 QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 version);
-/* Garbage: removed once operation `seq` is durable at all holders and nobody pins the object. Takes
- * `chunks` over. */
+/* Queues chunks for deletion. The chunks are discarded once operation `seq` is durable on all
+ * replicas and no reader pins the object. Takes ownership of `chunks`, which may be NULL if the
+ * whole object is discarded. */
 void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
                      GPtrArray *chunks);
-/* The same of the rows that `chunks` replace. Those of writes before `from` stay. */
+/* Like qfs_garbage_add(), but queues the older rows that `chunks` replace. Rows with a write
+ * number below `from` are kept. */
 void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks);
-/* The intent `id` is removed everywhere once the batch of operation `seq` is durable at all
- * holders. */
+/* Queues the intent `id` for removal from all nodes. The intent is removed once operation `seq`,
+ * the commit of its batch, is durable on all replicas. */
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);
+/* Sends the deletion requests for all queued garbage that is now safe to delete. */
 void qfs_garbage_collect(QfsCoordinator *c);
 #define QFS_ANY_INTENT 0
-/* The removal of the intent `id`, or of QFS_ANY_INTENT, is queued and was not sent yet. */
+/* Returns TRUE if the removal of the intent `id` is queued and has not been sent yet.
+ * QFS_ANY_INTENT matches every intent. */
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id);
-gboolean qfs_garbage_waits(const QfsCoordinator *c); /* for a round to begin, not for a pin */
-void qfs_garbage_round(QfsCoordinator *c);           /* a round of settling begins */
+/* Returns TRUE if some queued garbage needs another sync round before it can be deleted. Garbage
+ * that only waits for a pin to be released does not count. */
+gboolean qfs_garbage_waits(const QfsCoordinator *c);
+/* Called when a sync round begins. Assigns the round to every garbage entry whose operation has
+ * reached all replicas. */
+void qfs_garbage_round(QfsCoordinator *c);
 
+/* Hash and equality functions for a GHashTable whose keys point to a QfsObjectId. */
 guint qfs_object_id_hash(gconstpointer id);
 gboolean qfs_object_id_equal(gconstpointer a, gconstpointer b);
-/* A write's number: of the rows that it brings, above those of every earlier write, never given
- * again. */
+/* Allocates the write number for a new set of chunk rows. The number is greater than all earlier
+ * write numbers and is never reused, even after a restart. */
 guint64 qfs_next_write(QfsCoordinator *c);
-/* Rows of writes up to now may come to light that no version that is known has: a new life began,
- * or the trusted nodes were lost and what they find now is all that is believed. */
+/* Notes that nodes may have chunk rows of earlier writes that belong to no known version. This
+ * happens when the daemon starts, and when trusted nodes were lost so that only the rows found
+ * on the remaining nodes count. Existing spans are not extended after this call. */
 void qfs_writes_uncertain(QfsCoordinator *c);
-/* The write's chunks found no space and no record will have them, but they may be at some nodes. */
+/* Notes that the chunk write `number` was abandoned for lack of disk space. No record will refer
+ * to its chunks, but some nodes may have stored them. */
 void qfs_object_give_up(QfsCoordinator *c, QfsObjectId id, guint64 number);
-/* Are the rows newer than `newest`, up to now, all known? */
+/* Returns TRUE if the object cannot have unknown chunk rows with a write number above `newest`.
+ * A new write may then extend the object's last span instead of starting another one. */
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest);
-/* An object that is built piece by piece in this life, before a record names it. */
+/* Marks an object as staged, which protects its chunks from garbage collection. A staged object
+ * is uploaded piece by piece before a record refers to it. The mark lasts until
+ * qfs_object_unstage() is called or the daemon exits. */
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id);
 void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id);
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id);
 
-/* ---- orphans: cluster/replicas/gc/chunks.c ---- */
+/* ---- Collection of orphaned chunks: cluster/replicas/gc/chunks.c ---- */
 
-/* something happened that may leave chunk rows that no record has */
+/* Requests a run of the chunk collector, after an event that may have left chunk rows that no
+ * record refers to. */
 void qfs_chunk_gc_want(QfsCoordinator *c);
+/* Starts or continues a run of the chunk collector if one was requested and is possible now. */
 void qfs_chunk_gc_consider(QfsCoordinator *c);
+/* Aborts the current run of the chunk collector, if there is one. */
 void qfs_chunk_gc_stop(QfsCoordinator *c);
-/* A run is under way, or could be at once. */
+/* Returns TRUE if the chunk collector is running or could start immediately. */
 gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c);
-/* A write was given up: what was proved of its time does not hold any more. */
+/* Called when nodes may have unknown chunk rows, for example of an abandoned write. Withdraws
+ * the chunk collector's proof that all older rows belong to records. */
 void qfs_chunk_gc_unprove(QfsCoordinator *c);
-/* A version has these: so many that a run which proves that gaps between them are empty is worth
- * it? */
+/* Requests a run of the chunk collector if a version has many spans. The run proves that the
+ * gaps between the spans contain no rows, so that the spans can be merged. */
 void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans);
-/* The write carries records or chunks: their objects are alive. */
+/* Protects the objects that a write's records or chunks refer to from the current run of the
+ * chunk collector. */
 void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message);
 
 G_END_DECLS

@@ -1,8 +1,9 @@
-/* deferred_copies.c - records that are to be copied to a node while what must be there first is on
- * its way (prerequisites.c).
+/* deferred_copies.c - delays the copying of a record to a node until its prerequisites have
+ * arrived.
  *
- * What is sent waits for that (replicated_write.c), and so does what others copy from those who
- * have both already.
+ * A replicated write waits until the node has the record's prerequisites (prerequisites.c,
+ * replicated_write.c). This file applies the same rule to records that are copied from another
+ * node, which already has both the record and its prerequisites.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

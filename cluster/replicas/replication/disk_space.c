@@ -1,31 +1,35 @@
-/* disk_space.c - writes where disks fill up.
+/* disk_space.c - decides whether a write may be sent when disks are nearly full.
  *
- * A write quorum acknowledge a write, and the others owe it: a node without space for it is asked
- * again until it has some. If nobody can take its place, what it owes would grow with each write,
- * until nothing more can be sent, and a start would wait for it.
+ * Once a write quorum has acknowledged a write, the remaining replicas must store it too, and a
+ * node without space is retried until it has some. If no other node can replace the full one,
+ * its backlog would grow with each write until nothing more could be sent, and a recovery would
+ * have to wait for that node. These rules prevent that:
  *
- * R1. So a write that takes space is sent only if each holder has space for it, or can be replaced.
- * R2. A node can be replaced if nodes on other disks suffice that have space for the write, and for
- *     their share of what it holds.
- * R3. A write fails with QFS_NO_SPACE by fresh figures only, and while garbage is being collected
- *     it waits, for half its time. Automatic moments end first, and while they give their room back
- *     that time begins again at each step.
- * R4. A collector deletes only so many rows at once as the logs of the nodes have space for.
+ * R1. A write that needs space is sent only if each replica has the space or can be replaced.
+ * R2. A node can be replaced if enough nodes on other disks have space for the write and for
+ *     their share of the node's data.
+ * R3. A write fails with QFS_NO_SPACE only on the basis of fresh disk statistics. While garbage
+ *     is being collected, the write waits for up to half of its timeout. Automatic snapshots are
+ *     deleted first, and each step in freeing their space restarts that wait.
+ * R4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
 #include "storage/broken.h"
 
 #define LOOK_US (50 * 1000)
-/* A node gives the room of discarded chunks back in its idle time, after it has answered. */
+/* Time allowed for a node to free the disk space of discarded chunks. The node does this when it
+ * is idle, after it has replied. */
 #define GIVING_BACK_US (500 * 1000)
 
-/* What a deleted row may add to the logs of all nodes on one disk: some pages each. */
+/* Bytes that the deletion of one row may add to the logs of all nodes on one disk, at a few
+ * pages per node. */
 #define ROW_LOG_BYTES (64 * 1024)
-/* So many fit into the space that each log keeps for itself (storage/sqlite/checkpoint.c). */
+/* Number of row deletions that always fit into the space that each log reserves for itself
+ * (storage/sqlite/checkpoint.c). */
 #define ROWS_ALWAYS 6
 
-/* Nodes with space for the payload, and for `further` bytes. */
+/* Returns the responding nodes that have disk space for the payload plus `further` bytes. */
 static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 further) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
   QfsNodeSet nodes = 0;
@@ -38,18 +42,17 @@ static QfsNodeSet spacious(const QfsCoordinator *c, gsize payload, guint64 furth
   return nodes;
 }
 
-/* R2. */
 gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload) {
   const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
   const guint64 share = full->stats.value_bytes / MAX(others, 1);
   QfsNodeSet nodes = spacious(c, payload, share);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (c->peer[i].stats.disk == full->stats.disk) /* whatever its figures of before say */
+    /* Nodes on the same disk are full too, even if their older statistics say otherwise. */
+    if (c->peer[i].stats.disk == full->stats.disk)
       nodes &= ~QFS_NODE_BIT(i);
   return qfs_peers_suffice(c, nodes);
 }
 
-/* R4. */
 guint qfs_space_rows(const QfsCoordinator *c, guint wanted) {
   guint64 rows = wanted;
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
@@ -60,7 +63,7 @@ guint qfs_space_rows(const QfsCoordinator *c, guint wanted) {
   return (guint)rows;
 }
 
-/* Holders that have no space and can't be replaced. */
+/* Returns the replicas of `hash` that have no space for the payload and cannot be replaced. */
 static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
   QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~spacious(c, payload, 0);
   if (full == 0 || BROKEN(full_holder_owes_more))
@@ -100,7 +103,8 @@ gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload
     return FALSE;
   }
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
-    if (op->space.again_us != 0) /* by fresh figures */
+    /* Announce the shortage only after fresh disk statistics have confirmed it. */
+    if (op->space.again_us != 0)
       QFS_ANNOUNCE(space_lacks, c);
     const gboolean may_give_way = op->space.again_us == 0 && qfs_past_has_room(c);
     op->space.is_last = !may_give_way && !qfs_space_may_come(c, op->began_us);

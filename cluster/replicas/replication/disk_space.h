@@ -1,18 +1,29 @@
-/* disk_space.h - writes where disks fill up: disk_space.c. */
+/* disk_space.h - admission control for writes when disks are nearly full.
+ *
+ * A write that needs disk space is sent only if each of its replicas has the space or can be
+ * replaced by other nodes. disk_space.c explains the rules. Sizes are in bytes.
+ *
+ * All functions run inside a coordinator event and never block. A write that does not fit fails
+ * with QFS_NO_SPACE.
+ */
 #pragma once
 
 #include "cluster/replicas/replication/op.h"
 
 G_BEGIN_DECLS
 
-/* May so many bytes be sent to the holders of the hash? FALSE: the op is parked, or was refused
- * with QFS_NO_SPACE. */
+/* Returns TRUE if `payload` bytes may be sent to the replicas of `hash`. Otherwise the operation
+ * has been parked for a retry or has failed with QFS_NO_SPACE. */
 gboolean qfs_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
-/* Can the others take the place of this node, whose disk is full, and the payload? */
+/* Returns TRUE if the store can do without the node `full`, whose disk is full. The other nodes
+ * must have space for that node's data and for `payload` further bytes. */
 gboolean qfs_space_without(const QfsCoordinator *c, const QfsPeer *full, gsize payload);
-/* How many of the wanted rows a collector may delete with one message: at least some. */
+/* Returns how many of the `wanted` rows a garbage collector may delete with one message.
+ * Deletions need log space on the nodes, so the limit shrinks as disks fill up, but never to
+ * zero. */
 guint qfs_space_rows(const QfsCoordinator *c, guint wanted);
-/* Room is being made, and who lacks space since then should ask again. */
+/* Returns TRUE if disk space is being reclaimed, so that a write that has lacked space since
+ * `since_us` should retry instead of failing. */
 gboolean qfs_space_may_come(const QfsCoordinator *c, gint64 since_us);
 
 G_END_DECLS

@@ -1,23 +1,24 @@
-/* hedged_reads.c - direct reads, and what to do about nodes that answer them late.
+/* hedged_reads.c - direct reads that go to further nodes when a reply is late.
  *
- * An *ask* wants answers to one question from `need` nodes out of those that may answer it. It goes
- * to the quickest of them first; when an answer is late, further nodes are asked too and the first
- * answers win, so that no get waits for a slow node while a quick one has the record. An answer
- * counts only if its node might still be asked at that moment. Links may lose a read or its answer:
- * where they do, it is asked again.
+ * A QfsAsk is one read that needs replies from `need` of the eligible nodes. It goes to the
+ * fastest nodes first. When a reply is late, further nodes are asked and the first replies win,
+ * so a get never waits for a slow node while a fast one has the record. A reply counts only if
+ * its node is still eligible when the reply arrives. On links that can lose messages, the read
+ * is retransmitted.
  *
- * Of each node an estimate is kept of how long a read takes there. It counts half after each second
- * without a new one, so that a node that was slow is tried again, at the price of one late answer.
+ * The coordinator keeps an estimate of each node's read latency. The estimate is halved for each
+ * second without a new sample, so a node that was slow is eventually tried again, at the cost of
+ * one late reply.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
-/* An answer is late after this, or after some times what is usual at the quickest node that could
- * give it. */
+/* A reply is late after LATE_FACTOR times the usual latency of the fastest eligible node,
+ * clamped to the range from LATE_US to LATE_MAX_US. */
 #define LATE_US (5 * 1000)
 #define LATE_FACTOR 4
 #define LATE_MAX_US (250 * 1000)
-/* What is quicker than this is not slow, however quick the others are. */
+/* A node with a read latency below this is never considered slow, however fast the others are. */
 #define QUICK_US (5 * 1000)
 #define SLOW_FACTOR 4
 #define HALF_LIFE_US (1000 * 1000)
@@ -26,23 +27,23 @@
 
 struct QfsAsk {
   guint64 id;
-  QfsRead what; /* the question; node 0 */
+  QfsRead what; /* Template of the read that is sent to each node; its node is 0. */
   guint64 hash;
-  guint64 epoch;        /* of the view that `open` was chosen by */
-  guint need;           /* answers still wanted; 0: over */
-  QfsNodeSet open;      /* asked, not yet answered */
-  QfsNodeSet done_with; /* answered, failed, or not to be asked */
-  gint64 late_us;       /* an answer is late after this */
-  gint64 sent_us;       /* when nodes were asked last */
-  gint64 more_at_us;    /* to be looked at again */
+  guint64 epoch;        /* Epoch of the view in which the read was started. */
+  guint need;           /* Number of replies still needed; 0 when the read is finished. */
+  QfsNodeSet open;      /* Nodes that were asked and have not replied yet. */
+  QfsNodeSet done_with; /* Nodes that have replied, failed or were excluded. */
+  gint64 late_us;       /* Delay after which a reply is considered late. */
+  gint64 sent_us;       /* Time at which the read was last sent to a node. */
+  gint64 more_at_us;    /* Time of the next check for late replies. */
   gint64 end_us;
   guint repeats;
   QfsReadDone done;
   gpointer data;
-  GList link; /* in c->reads.asks, by id */
+  GList link; /* Link in c->reads.asks, which is sorted by ID. */
 };
 
-/* ---- estimates ---- */
+/* ---- Latency estimates ---- */
 
 gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us) {
   gint64 age = (now_us - peer->read_at_us) / HALF_LIFE_US;
@@ -60,9 +61,10 @@ static void note_late(QfsPeer *peer, gint64 so_far_us, gint64 now_us) {
   peer->read_at_us = now_us;
 }
 
-/* How long a read takes at each of some nodes, all as of one moment. */
+/* The estimated read latencies of a set of nodes, all computed at the same time. */
 typedef struct {
-  gint64 us[QFS_NODES_MAX]; /* of node i + 1, if it is among them */
+  /* Element i is the latency of node i + 1, if that node is in the set. */
+  gint64 us[QFS_NODES_MAX];
 } Estimates;
 
 static void estimate(const QfsCoordinator *c, QfsNodeSet among, gint64 now_us, Estimates *out) {
@@ -79,7 +81,8 @@ static gint64 quickest_us(const Estimates *estimates, QfsNodeSet among) {
   return best;
 }
 
-/* The first of `among` in the order of the key's holders, quick ones before slow ones; 0: none. */
+/* Returns the first node of `among` in the key's placement order, skipping slow nodes. Returns 0
+ * if the set is empty. */
 static guint pick_quick(QfsCoordinator *c, guint64 hash, QfsNodeSet among,
                         const Estimates *estimates) {
   const gint64 limit = MAX(QUICK_US, SLOW_FACTOR * quickest_us(estimates, among));
@@ -90,9 +93,10 @@ static guint pick_quick(QfsCoordinator *c, guint64 hash, QfsNodeSet among,
   return qfs_pick(c, hash, quick);
 }
 
-/* ---- asking ---- */
+/* ---- Sending reads ---- */
 
-/* Nodes that may answer now, asked or not. */
+/* Returns the nodes that are currently eligible to serve the read, including those already
+ * asked. */
 static QfsNodeSet answerers(QfsCoordinator *c, const QfsAsk *ask) {
   switch (ask->what.kind) {
   case QFS_READ_RECORD:
@@ -132,7 +136,8 @@ static void send_read(QfsCoordinator *c, QfsAsk *ask, guint node, gint64 now_us)
   c->env->read(c->env, read);
 }
 
-/* Asks up to `n` nodes of `all` that were not asked yet; returns how many. */
+/* Sends the read to up to `n` nodes of `all` that have not been asked yet. Returns the number of
+ * nodes asked. */
 static guint ask_nodes(QfsCoordinator *c, QfsAsk *ask, QfsNodeSet all, guint n, gint64 now_us) {
   QfsNodeSet left = all & ~ask->open & ~ask->done_with;
   Estimates estimates;
@@ -168,14 +173,15 @@ void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet al
   qfs_wake_at(c, ask->more_at_us);
 }
 
-/* ---- answers ---- */
+/* ---- Replies ---- */
 
 static void ask_free(QfsAsk *ask) {
   qfs_read_clear(&ask->what);
   g_slice_free(QfsAsk, ask);
 }
 
-/* Mostly there is one, and the answer is to a late one. */
+/* Finds a pending read by its ID, or returns NULL. The search starts at the newest read, because
+ * few reads are pending and most replies are for a recent one. */
 static QfsAsk *find_ask(QfsCoordinator *c, guint64 id) {
   for (GList *link = c->reads.asks.tail; link != NULL; link = link->prev)
     if (((QfsAsk *)link->data)->id <= id)
@@ -183,8 +189,8 @@ static QfsAsk *find_ask(QfsCoordinator *c, guint64 id) {
   return NULL;
 }
 
-/* May the node still be asked? What it answered counts for nothing when it left, or left and came
- * back, meanwhile. */
+/* Returns TRUE if the node that replied is still eligible to serve the read. The reply is
+ * worthless if the node has left the in-sync set in the meantime, even if it has since returned. */
 static gboolean counts(QfsCoordinator *c, const QfsAsk *ask, const QfsRead *read) {
   const QfsPeer *peer = &c->peer[read->node];
   if (peer->incarnation != read->incarnation ||
@@ -193,7 +199,7 @@ static gboolean counts(QfsCoordinator *c, const QfsAsk *ask, const QfsRead *read
   return ask->epoch == c->view.epoch || (answerers(c, ask) & QFS_NODE_BIT(read->node)) != 0;
 }
 
-/* Hands an answer, good or bad, to whoever asked; a bad one is the last. */
+/* Passes a reply to the read's callback. A failure ends the read. */
 static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
   ask->need = read->status == QFS_OK ? ask->need - 1 : 0;
   gboolean over = ask->need == 0;
@@ -211,8 +217,8 @@ static void deliver_failure(QfsCoordinator *c, QfsAsk *ask) {
   deliver(c, ask, read);
 }
 
-/* Nobody waits for this one any more, or others are still to answer: only what it says of its node
- * counts. */
+/* Handles a failed read that is not passed to the callback, because the read has ended or other
+ * nodes may still reply. The error matters only as evidence of a corrupt row or a failed node. */
 static void note_failure(QfsCoordinator *c, QfsRead *read) {
   if (read->status == QFS_IO && read->kind != QFS_READ_LIST && read->kind != QFS_READ_NUMBERED &&
       c->peer[read->node].incarnation == read->incarnation)
@@ -256,7 +262,7 @@ void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
   }
 }
 
-/* ---- time ---- */
+/* ---- Timeouts ---- */
 
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   gboolean owed = FALSE;
@@ -273,7 +279,8 @@ void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow)
     ((QfsAsk *)link->data)->end_us += by_us;
 }
 
-/* Where links lose messages those that were asked are asked again. */
+/* Retransmits the read to the nodes that have not replied, with exponential backoff. Used only
+ * on links that can lose messages. */
 static void ask_again(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
   gint64 pause_us = MIN((gint64)REPEAT_FIRST_US << MIN(ask->repeats, 6), REPEAT_MAX_US);
   if (now_us - ask->sent_us >= pause_us) {
@@ -323,7 +330,8 @@ static QfsAsk *first_due(QfsCoordinator *c, gint64 now_us) {
 void qfs_reads_tick(QfsCoordinator *c, gint64 now_us) {
   for (QfsAsk *ask = first_due(c, now_us); ask != NULL; ask = first_due(c, now_us))
     ask_more(c, ask, now_us);
-  /* While there are reads the timer stays set, so that a read need not set it. */
+  /* Keep the timer armed while reads keep arriving, so that each new read does not have to arm
+   * it. */
   if (c->stat.node_reads != c->reads.ticked)
     qfs_wake_at(c, now_us + LATE_US);
   c->reads.ticked = c->stat.node_reads;

@@ -1,4 +1,12 @@
-/* hedged_reads.h - direct reads of nodes, avoiding slow ones: hedged_reads.c, read_chunks.c. */
+/* hedged_reads.h - direct reads from nodes that avoid waiting for a slow node.
+ *
+ * A read goes to a fast node first, and also to further nodes if the reply is late. A reply
+ * counts only if its node is still allowed to serve the read when the reply arrives. The code is
+ * in hedged_reads.c, read_chunks.c and read_record.c.
+ *
+ * All functions run inside a coordinator event and never block. Results and errors are delivered
+ * to a callback in a QfsRead.
+ */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
@@ -6,38 +14,56 @@
 G_BEGIN_DECLS
 
 typedef struct QfsAsk QfsAsk;
-/* `read` is borrowed. QFS_NO_QUORUM: nobody who may answer did; then its node may be 0, too. */
+/* Receives the result of a direct read. `read` is borrowed. The status QFS_NO_QUORUM means that
+ * no eligible node replied; in that case read->node may be 0. */
 typedef void (*QfsReadDone)(QfsCoordinator *c, QfsRead *read, gpointer data);
-/* Asks `what` (its node is 0; what it holds is taken over) of `need` of the nodes that may answer
- * it, other than `except`. Those are for RECORD qfs_readable(hash), for CHUNKS qfs_object_readable,
- * for LIST qfs_listable; `all`: of now, without the mute ones. `done` is called once per answer,
- * `need` times; or until the first failure, which is the last call. Not before this returns. */
+/* Sends the read `what` to `need` eligible nodes that are not in `except`. what->node must be 0.
+ * Takes ownership of the members of `what`.
+ *
+ * The eligible nodes are qfs_readable() for a record, qfs_object_readable() for chunks and
+ * qfs_listable() for a listing. The caller passes the current eligible nodes in `all`, leaving
+ * out the unresponsive ones.
+ *
+ * `done` is called once per reply, `need` times in total, but never again after a failure. It is
+ * not called before this function returns.
+ */
 void qfs_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
              QfsNodeSet except, guint need, QfsReadDone done, gpointer data);
-void qfs_reads_receive(QfsCoordinator *c, QfsRead *read); /* takes it over */
+/* Handles a node's reply to a direct read. Takes ownership of `read`. */
+void qfs_reads_receive(QfsCoordinator *c, QfsRead *read);
+/* Stops waiting for direct reads at a node that was lost, so that other nodes are asked instead. */
 void qfs_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer);
+/* Asks further nodes for reads whose replies are late, and fails reads that have timed out. */
 void qfs_reads_tick(QfsCoordinator *c, gint64 now_us);
+/* Frees all pending reads without calling their callbacks. */
 void qfs_reads_clear(QfsCoordinator *c);
-/* Open reads at the node: how long the first of them has waited; 0: there is none. */
+/* Returns for how many microseconds the node has left direct reads unanswered, or 0 if no read
+ * is pending at that node. */
 gint64 qfs_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
-/* All deadlines, if disks are slow: a read never waits for other requests. */
+/* Extends the deadlines of all pending reads by `by_us`, but only if the disks are slow. Other
+ * delays do not matter, because a read never waits for other requests. */
 void qfs_reads_prolong(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow);
-/* usual time of a direct read there */
+/* Returns the estimated duration of a direct read at the node, in microseconds. */
 gint64 qfs_read_estimate(const QfsPeer *peer, gint64 now_us);
-QfsNodeSet qfs_listable(const QfsCoordinator *c); /* nodes whose listings count */
-/* Nodes that may answer for `hash` alone: its trusted holders in the base set. */
+/* Returns the nodes that may serve directory listings. */
+QfsNodeSet qfs_listable(const QfsCoordinator *c);
+/* Returns the nodes that can each serve a read of `hash` on their own. These are the key's
+ * trusted replicas in the base set; a stand-in does not qualify. */
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash);
-/* a node of the set; 0: it is empty */
+/* Returns the node of `among` that comes first in the placement order of `hash`, or 0 if the set
+ * is empty. */
 guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among);
-/* The node of a read, which may be none. */
+/* Returns the set that contains the node of a read, or the empty set if the read has no node. */
 static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
   return read->node != 0 ? QFS_NODE_BIT(read->node) : 0;
 }
-/* A read failed at its node: demote it if others can answer. TRUE: ask another one. */
+/* Handles a read that failed at its node. If other nodes can serve the read, reports the corrupt
+ * row or marks the node as failed, and returns TRUE so that the caller asks another node. */
 gboolean qfs_read_failed(QfsCoordinator *c, guint64 hash, QfsRead *read);
 
-/* Chunks of a version from `nodes`, rather not those of `bad_at`; `done` as of qfs_ask with a need
- * of 1, perhaps after a second node confirmed that there is no row: read_chunks.c. */
+/* Reads `count` chunks of a version, starting at `index`, from one of `nodes`. The nodes in
+ * `bad_at` are avoided if possible. If a chunk has no row, a second node is asked to confirm the
+ * hole. `done` is called once, and not before this function returns. */
 void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count,
                      QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data);
 

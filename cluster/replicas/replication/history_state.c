@@ -1,4 +1,5 @@
-/* history_state.c - see history_state.h. */
+/* history_state.c - decides which replaced versions snapshots need, and stores them. See
+ * history_state.h. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -37,7 +38,7 @@ gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version) {
   const guint64 newest = qfs_past_newest(c);
   if (newest == 0 || !qfs_record_exists(version) || version->birth > newest)
     return FALSE;
-  /* A value whose chunks are lost would be read as zeros. */
+  /* Do not preserve a version whose chunks are lost, because it would read as zeros. */
   if (!qfs_object_is_none(version->object) && qfs_is_lost(c, version->object.placement))
     return FALSE;
   return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
@@ -65,7 +66,8 @@ void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version) {
 }
 
 static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  c->past.sweep.is_wanted |= write->precedes_versions; /* to count its room */
+  /* A new historical version needs a sweep, which counts its disk space. */
+  c->past.sweep.is_wanted |= write->precedes_versions;
   for (guint i = 0; i < write->message->records->len; i++)
     qfs_key_done(c, qfs_key_find(c, ((const QfsRecord *)write->message->records->pdata[i])->key));
 }
@@ -78,7 +80,9 @@ guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records) {
     QfsKey *key = qfs_key_use(c, record->key);
     record->seq = seq;
     hashes[i] = key->hash;
-    /* Readers see it at once. It is true already (H3), or nobody may read its moment. */
+    /* Readers may see the record before it is acknowledged. A historical version is correct
+     * whether or not the replacing write happens, and any other record here belongs to a
+     * snapshot that cannot be read. */
     qfs_key_set_base(key, NULL);
     if (qfs_record_compare(record, key->newest) > 0) {
       qfs_record_unref(key->acked);
@@ -89,7 +93,8 @@ guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records) {
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   message->records = records;
-  /* A past version takes the room that its living one leaves, so deletes go on on a full disk. */
+  /* A historical version takes the space that the replaced version frees. It is therefore
+   * accepted on a full disk, so that deletions keep working. */
   message->makes_space = TRUE;
   qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
   return seq;

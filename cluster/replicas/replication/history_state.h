@@ -1,18 +1,27 @@
-/* history_state.h - what the coordinator knows of moments, and how a past version is stored.
+/* history_state.h - the coordinator's state of snapshots, and how historical versions are
+ * stored.
  *
- * A past version is a record like any other (storage/record/history_key.h). So catch-up, repair, scrub
- * and moves carry it, and chunks stay as long as it names them. The room past/ makes and ends
- * moments, reads them, and collects what they need no more.
+ * A historical version is an ordinary record under a key of its own
+ * (storage/record/history_key.h). Catch-up, repair, scrub and rebalance therefore handle it like
+ * any other record, and its chunks are kept for as long as it refers to them. The code in
+ * cluster/replicas/history creates, reads and deletes snapshots, and collects the versions that
+ * they no longer need.
  *
  * Invariants
- *  H1. A record's `birth` is the operation that first sent it. Copies keep it, and so does a note
- *      that the value was read.
- *  H2. A version is stored as a past one before it is replaced, if it was born at or before the
- *      newest moment. A node gets the past version before the new one (prerequisites.c).
- *  H3. A past version says "this key had this version from `birth` up to UNTIL". That is true
- *      whether or not the write that was to replace it happens.
- *  H4. A moment counts for H2 from when its position is taken until its end is on stable storage.
- *      Until the moments are loaded, the start of this coordinator counts as one.
+ *  H1. A record's `birth` is the sequence number of the operation that first sent it. Copying
+ *      the record or updating its atime does not change `birth`.
+ *  H2. Before a version is replaced, it is stored as a historical version if its `birth` is at
+ *      or before the newest snapshot. Each node receives the historical version before the new
+ *      version (prerequisites.c).
+ *  H3. A historical version states that its key had this version from `birth` up to UNTIL, the
+ *      snapshot position in its history key. This is true even if the replacing write never
+ *      happens.
+ *  H4. Replaced versions are preserved for a snapshot from the time its position is allocated
+ *      until its deletion is on stable storage. Until the snapshots have been loaded, the start
+ *      of this coordinator counts as a snapshot.
+ *
+ * All functions run inside a coordinator event and never block. They report no errors; a write
+ * of history waits if disk space is lacking.
  */
 #pragma once
 
@@ -22,86 +31,111 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  MOMENT_TAKEN,  /* until all before its position is settled */
-  MOMENT_STORED, /* until its record is settled */
-  MOMENT_KEPT,   /* it can be read */
-  MOMENT_ENDING, /* until its tombstone is on stable storage */
+  MOMENT_TAKEN,  /* Waiting until all operations before the snapshot's position are durable. */
+  MOMENT_STORED, /* Waiting until the snapshot's own record is durable. */
+  MOMENT_KEPT,   /* The snapshot can be read. */
+  MOMENT_ENDING, /* Being deleted: waiting until the snapshot's tombstone is on stable storage. */
 } QfsMomentState;
 
 typedef struct {
   QfsMoment moment;
   QfsMomentState state;
-  guint64 seq;   /* of the write of its record or tombstone; 0: that is still to be sent */
-  guint64 round; /* ENDING: of settling that began when all holders had the tombstone; 0: none */
-  gboolean is_urgent; /* somebody waits for it to be kept, or for its room */
-  guint hurried;      /* 1 + the state for which a round of settling was asked for at once */
+  /* Sequence number of the write of the snapshot's record or tombstone, or 0 if that write has
+   * not been sent yet. */
+  guint64 seq;
+  /* While the snapshot is being deleted: the first sync round that begins after all replicas
+   * have the tombstone, or 0 if that round is not known yet. */
+  guint64 round;
+  /* A request waits for the snapshot to become readable, or for its disk space to be freed. */
+  gboolean is_urgent;
+  /* One plus the state in which an immediate sync round was last requested for this snapshot, so
+   * that each state requests only one. */
+  guint hurried;
   gint64 taken_us;
-  gint64 read_us;  /* when somebody read it last; 0: nobody did */
-  guint holds;     /* QFS_MOMENTS_HOLD that are not released */
-  QfsOp *op;       /* waits for the state to end, referenced; or NULL */
-  guint64 counted; /* its room, while a sweep counts */
-  /* It is no moment but a note: rows of this directory were lost, and the moments before it may
-   * lack them. "*": of any directory. NULL: it is a moment. */
+  gint64 read_us; /* Time of the last read of the snapshot, or 0 if never read. */
+  guint holds;    /* Number of QFS_MOMENTS_HOLD requests not yet released. */
+  /* The operation that waits for this snapshot to be created or deleted (a reference), or NULL. */
+  QfsOp *op;
+  /* Disk space of the snapshot, in bytes, as counted so far by the running history sweep. */
+  guint64 counted;
+  /* NULL for a real snapshot. Otherwise this entry is a loss marker: rows of the named directory
+   * were lost, so earlier snapshots may be missing them. The name "*" stands for any directory. */
   char *lost_in;
 } QfsKeptMoment;
 
 typedef struct {
-  QfsObjectId object; /* may have chunks that no record needs ... */
-  guint64 seq;        /* ... when this operation is at all holders */
+  QfsObjectId object; /* An object that may have chunks that no record needs. */
+  guint64 seq;        /* The object is swept after this operation has reached all replicas. */
 } QfsSuspectObject;
 
 typedef struct QfsSweep QfsSweep;
 typedef struct QfsObjectSweep QfsObjectSweep;
 
 typedef struct {
-  GPtrArray *moments; /* QfsKeptMoment by position */
+  GPtrArray *moments; /* All snapshots (QfsKeptMoment), sorted by position. */
   gboolean is_loading, is_loaded;
-  QfsStatus load_status; /* of the last try */
+  QfsStatus load_status; /* Result of the last attempt to load the snapshots. */
   gint64 load_at_us;
-  gint64 uptime_base_us; /* QfsMoment.uptime_s counts from here, on the monotonic clock */
-  gboolean is_busy;      /* something waits for the next event */
+  gint64 uptime_base_us; /* Time on the monotonic clock from which QfsMoment.uptime_s is counted. */
+  /* Some snapshot work is pending and must be checked again after the next event. */
+  gboolean is_busy;
 
-  gboolean needs_first; /* a moment is to be taken before the next change */
-  gint64 due_us;        /* the next automatic moment; 0: nothing has changed since the last one */
-  gint64 gave_way_us;   /* since when room is being made for a write; 0: it is not */
-  gint64 made_room_us;  /* the last step of that */
+  gboolean needs_first; /* An automatic snapshot must be taken before the next change. */
+  /* Time at which the next automatic snapshot is due, or 0 if nothing has changed since the last
+   * one. */
+  gint64 due_us;
+  /* Time at which history began to be deleted to free disk space for a write, or 0 if no write
+   * is waiting for that. */
+  gint64 gave_way_us;
+  gint64 made_room_us; /* Time of the last progress in freeing disk space for a waiting write. */
 
-  /* Bytes that past versions take, of one copy each, as counted last. */
-  guint64 snapshots_room, history_room; /* the latter: what no snapshot needs */
+  /* Bytes used by historical versions at the last count, counting one copy of each.
+   * `snapshots_room` covers the versions that a named snapshot needs, and `history_room` covers
+   * the rest. */
+  guint64 snapshots_room, history_room;
 
   struct {
     QfsSweep *run;
     gboolean is_wanted;
-    gboolean has_garbage;   /* moments have ended, and no sweep has come to its end since */
-    gboolean is_urgent;     /* somebody waits for their room */
-    gint64 at_us;           /* else a sweep begins no sooner */
-    gint64 failed_until_us; /* after a failure nothing begins before */
-    GQueue objects;         /* QfsSuspectObject */
+    gboolean has_garbage;   /* Snapshots have been deleted since the last complete sweep. */
+    gboolean is_urgent;     /* A request waits for the disk space that the sweep will free. */
+    gint64 at_us;           /* Earliest start of the next sweep, unless the sweep is urgent. */
+    gint64 failed_until_us; /* After a failure, no sweep starts before this time. */
+    GQueue objects;         /* Objects waiting to be swept (QfsSuspectObject). */
     QfsObjectSweep *of_objects;
   } sweep;
 } QfsPast;
 
-/* H4. The position of the newest moment; 0: there is none. */
+/* Returns the position of the newest snapshot for which replaced versions must be preserved, or
+ * 0 if there is none. Until the snapshots are loaded, the start of this coordinator counts as
+ * one. */
 guint64 qfs_past_newest(const QfsCoordinator *c);
-/* Are there objects whose chunks a sweep may still give back? */
+/* Returns TRUE if some objects are being swept for unneeded chunks, or are queued for that. */
 gboolean qfs_past_has_suspects(const QfsCoordinator *c);
-/* May the past have room to give to a write? */
+/* Returns TRUE if deleting history might free disk space for a write. */
 gboolean qfs_past_has_room(const QfsCoordinator *c);
-/* Somebody reads the moment at this position. FALSE: there is none, or no more. */
+/* Notes that the snapshot at `position` is being read. Returns FALSE if there is no readable
+ * snapshot at that position. */
 gboolean qfs_past_use(QfsCoordinator *c, guint64 position);
 
-/* H2. Must `version` be kept when it is replaced? Accepts NULL. */
+/* Returns TRUE if a snapshot needs `version`, so that it must be stored as a historical version
+ * before it is replaced. `version` may be NULL. */
 gboolean qfs_past_needs(const QfsCoordinator *c, const QfsRecord *version);
-/* Does the moment show a version that lived from `birth` up to `until`? May any moment? */
+/* Returns TRUE if the snapshot contains a version that was current from sequence number `birth`
+ * up to `until`. */
 gboolean qfs_moment_shows(const QfsKeptMoment *kept, guint64 birth, guint64 until);
+/* Returns TRUE if any snapshot contains a version that was current from `birth` up to `until`.
+ * Also returns TRUE while the snapshots have not been loaded. */
 gboolean qfs_past_is_shown(const QfsCoordinator *c, guint64 birth, guint64 until);
-/* Stores it as a past version. Only while writes are possible. */
+/* Stores a copy of `version` as a historical version. May be called only while the store accepts
+ * writes. */
 void qfs_past_keep(QfsCoordinator *c, const QfsRecord *version);
-/* Sends records of the past, which need no lock: each key gets one record, and later its
- * tombstone. Takes them over, and returns the number of the write. Only while writes are
- * possible. */
+/* Writes records under history keys and returns the sequence number of the write. No key lock is
+ * needed, because each such key gets only one record and later its tombstone. Takes ownership of
+ * `records`. May be called only while the store accepts writes. */
 guint64 qfs_past_write(QfsCoordinator *c, GPtrArray *records);
-/* After operation `seq` the object may have chunks that no record needs. */
+/* Queues an object for a sweep, because after operation `seq` the object may have chunks that no
+ * record needs. */
 void qfs_past_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object);
 
 G_END_DECLS

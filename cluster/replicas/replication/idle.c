@@ -1,27 +1,28 @@
-/* idle.c - the nodes know when everything is settled, so that a start can do without any minority
- * of them.
- *
- * A version is acknowledged when a write quorum of its K holders has it, and settled when all have.
- * A start that misses a write quorum of a key can't tell whether they have a version that was
- * acknowledged and not settled: the key is blocked (view.c). Of a store that was at rest it can
- * tell.
- *
- * T1. When everything is settled the in-sync nodes are told so (SYNC): there was no operation above
- *     the number `rested` that is not settled.
- * T2. Before anything after that is acknowledged or shown a majority of the nodes is told (WAKE)
- *     that there is something: the number `woken` of the first operation, which is greater. What is
- *     to be durable waits until a majority has that on stable storage.
- * T3. Both numbers only grow, also from one life to the next. So a start that meets a majority
- *     meets the greatest `woken` of which anything was acknowledged. If somebody there knows a
- *     `rested` that is not less, the store was at rest, and who is missing has nothing that counts
- *     and that others do not have.
- * T4. A view brings both numbers: a node whose file is new counts in a majority, too.
- *
- * T5. While disks fill up no rest begins that could not end if one more were full: each node that
- *     is left would have to write down that there is something.
- *
- * The first write after a rest costs one more message to each node, and waits for a majority of the
+/* idle.c - maintains the idle marker, which lets the store start without any minority of its
  * nodes.
+ *
+ * A version is acknowledged when a write quorum of its K replicas has it, and durable when all
+ * of them have it. If a write quorum of a key's replicas is missing at startup, those nodes
+ * might have an acknowledged version that no other node has, so the key is blocked (view.c). The
+ * idle marker rules this out by recording that all writes were durable.
+ *
+ * T1. When all writes are durable, a SYNC message gives the in-sync nodes the idle marker, the
+ *     sequence number `rested`.
+ * T2. Before any later write is acknowledged or shown, a WAKE message gives a majority of the
+ *     nodes `woken`, the sequence number of the first new operation, which is greater than
+ *     `rested`. A write that must be durable waits until a majority has `woken` on stable
+ *     storage.
+ * T3. Both numbers only grow, even across restarts. A recovery that reaches a majority therefore
+ *     sees the greatest `woken` after which anything was acknowledged. If one of those nodes has
+ *     a `rested` that is not smaller, the store was idle, and the missing nodes have no
+ *     acknowledged data that the others lack.
+ * T4. Each view carries both numbers, because a node with a new replica also counts towards a
+ *     majority.
+ * T5. While a disk is full, the store becomes idle only if it could resume writing after one
+ *     more disk has filled up. In that case each remaining node would have to store `woken`.
+ *
+ * The first write after an idle period costs one extra message to each node, and waits for a
+ * majority of the nodes.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -41,18 +42,20 @@ static gboolean is_a_disk_full(const QfsCoordinator *c) {
   return any;
 }
 
-/* T5. */
+/* While a disk is full, the idle marker is set only if a majority could still record the next
+ * write after one more disk has filled up. */
 gboolean qfs_may_rest(const QfsCoordinator *c) {
   const QfsNodeSet spacious = qfs_peers_alive(c) & ~c->stays_full;
   return !is_a_disk_full(c) || qfs_view_has_majority(c, spacious & (spacious - 1));
 }
 
-/* ---- beginning and ending a rest ---- */
+/* ---- Entering and leaving the idle state ---- */
 
 static void told(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (reply == NULL || qfs_peer_reply_ok(c, peer, reply) || reply->status != QFS_NO_SPACE)
     return;
-  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US; /* qfs_writes_tick asks again */
+  /* qfs_writes_tick() resends the WAKE message to nodes that had no disk space. */
+  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
   qfs_wake_at(c, c->writes.full_retry_us);
 }
 
@@ -109,19 +112,20 @@ gboolean qfs_rest_begin(QfsCoordinator *c) {
       !qfs_may_rest(c))
     return FALSE;
   c->rest.awake = FALSE;
-  /* above what earlier lives called woken */
+  /* Using the current epoch puts the idle marker above every `woken` number of earlier runs. */
   c->rest.rested = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
   return TRUE;
 }
 
-/* ---- at a start ---- */
+/* ---- Startup ---- */
 
 void qfs_rest_learn(QfsCoordinator *c, const QfsNodeMeta *meta) {
   c->rest.woken = MAX(c->rest.woken, meta->woken);
   c->rest.rested = MAX(c->rest.rested, meta->rested);
 }
 
-/* T3. */
+/* Returns TRUE if the store was idle when it stopped: a majority of the nodes is present, and
+ * none of them knows of an operation after the newest idle marker. */
 static gboolean was_at_rest(const QfsCoordinator *c) {
   const QfsNodeSet present = qfs_peers_intact(c);
   guint64 woken = 0, rested = 0;
@@ -138,5 +142,6 @@ void qfs_rest_consider_start(QfsCoordinator *c) {
   if (c->serving || !was_at_rest(c) || BROKEN(rest_forgotten))
     return;
   c->view.n_unsettled = 0;
-  c->rest.rested_told = c->rest.rested; /* by the view that comes now */
+  /* The view that is proposed next delivers the idle marker to the nodes. */
+  c->rest.rested_told = c->rest.rested;
 }

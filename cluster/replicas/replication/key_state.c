@@ -1,8 +1,9 @@
-/* key_state.c - what is in memory of a key while something about it is under way.
+/* key_state.c - the in-memory state of keys that are being changed.
  *
- * A QfsKey lives while an op plans on it or a write of it is not complete. `acked` is then the
- * newest acknowledged version, so gets are answered from memory; ops plan one after another (the
- * plan lock), each on `newest`, and may be in flight together.
+ * A QfsKey exists while an operation uses the key or a write of the key is incomplete. During
+ * that time `acked` is the newest acknowledged version, and gets are answered from memory. The
+ * key's lock makes operations prepare their versions one after another, each based on `newest`,
+ * but their writes may be in flight together.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -73,7 +74,7 @@ gboolean qfs_key_wait_acked(QfsKey *key, QfsOp *op) {
 }
 
 static void wake_ack_waiters(QfsCoordinator *c, QfsKey *key) {
-  key->uses++; /* the waiters may end with the key's last use */
+  key->uses++; /* Keep the key alive, because a waiter may release the last other reference. */
   GQueue waiters = key->ack_waiters;
   g_queue_init(&key->ack_waiters);
   for (QfsOp *op = g_queue_pop_head(&waiters); op != NULL; op = g_queue_pop_head(&waiters)) {
@@ -93,8 +94,8 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
   wake_ack_waiters(c, key);
 }
 
-/* Earlier writes may be on their way still; none of them is part of a batch, which keeps its keys
- * locked. */
+/* Earlier writes of the key may still be in flight. Only single-record writes need to be
+ * checked, because a batch keeps its keys locked until it is acknowledged. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused) {
   QfsRecord *newest = key->acked;
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {

@@ -1,5 +1,13 @@
-/* key_state.h - the order of changes to a key, and its newest record: key_state.c, record_cache.c,
- * read_record.c. */
+/* key_state.h - the order of changes to a key, and how to find the key's newest record.
+ *
+ * The coordinator keeps a QfsKey in memory while an operation or an incomplete write uses the
+ * key. Only the operation that holds the key's lock may prepare a new version, but several
+ * versions may be in flight together. The code is in key_state.c, new_directories.c,
+ * record_cache.c and read_record.c.
+ *
+ * All functions run inside a coordinator event and never block. A fetch reports errors to its
+ * callback; the other functions cannot fail.
+ */
 #pragma once
 
 #include "cluster/replicas/replication/replicated_write.h"
@@ -11,79 +19,108 @@ G_BEGIN_DECLS
 typedef struct {
   char *key;
   guint64 hash;
-  guint uses; /* ops that plan or wait, writes not complete */
+  /* Reference count: operations that hold or wait for the key, plus incomplete writes of the
+   * key. */
+  guint uses;
+  /* The operation that holds the key's lock, or NULL. */
   QfsOp *planner;
-  GQueue waiting;     /* QfsOp wanting to plan */
-  gboolean have_base; /* acked and newest mean something */
-  GQueue ack_waiters; /* QfsOp to be stepped when an acknowledgement changes `acked` */
-  QfsRecord *acked;   /* newest acknowledged version, NULL: absent */
-  QfsRecord *newest;  /* newest sent version */
+  GQueue waiting;     /* Operations (QfsOp) waiting for the key's lock. */
+  gboolean have_base; /* The stored version has been read, so `acked` and `newest` are valid. */
+  GQueue ack_waiters; /* Operations (QfsOp) to resume when a write of the key is acknowledged. */
+  QfsRecord *acked;   /* Newest acknowledged version, or NULL if the key has no row. */
+  QfsRecord *newest;  /* Newest version that has been sent to the nodes. */
 } QfsKey;
 
+/* Returns the in-memory state of a key (borrowed), or NULL if the key is not in use. */
 QfsKey *qfs_key_find(QfsCoordinator *c, const char *key);
-QfsKey *qfs_key_use(QfsCoordinator *c, const char *key); /* finds or makes; uses++ */
-void qfs_key_done(QfsCoordinator *c, QfsKey *key);       /* uses--; may free */
-/* Lets `op` plan on key: TRUE at once, or FALSE and op->step is called when its turn comes. */
+/* Returns a new reference to the in-memory state of a key, and creates the state if necessary. */
+QfsKey *qfs_key_use(QfsCoordinator *c, const char *key);
+/* Releases a reference from qfs_key_use(). The last release frees the key's state. */
+void qfs_key_done(QfsCoordinator *c, QfsKey *key);
+/* Acquires the key's lock for `op`. Returns TRUE if `op` holds the lock now. Otherwise `op` is
+ * queued, and op->step is called when it gets the lock. */
 gboolean qfs_key_lock(QfsKey *key, QfsOp *op);
-/* TRUE: nothing in flight is newer than what was acknowledged; else op is stepped after the next
- * one. */
+/* Returns TRUE if no version in flight is newer than the key's acknowledged version. Otherwise
+ * `op` is resumed after the next acknowledgement. */
 gboolean qfs_key_wait_acked(QfsKey *key, QfsOp *op);
+/* Notes that `record` has been acknowledged, and resumes the operations that wait for an
+ * acknowledgement of this key. */
 void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record);
-/* The newest version was in `refused`, which nobody has: what was sent before it is the newest. */
+/* Rolls back the key's newest version after the write `refused` was stored on no node. The
+ * newest version sent before that write becomes the newest again. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused);
+/* Sets the stored version of the key, unless it is already known. `record` is NULL if the key
+ * has no row. */
 void qfs_key_set_base(QfsKey *key, QfsRecord *record);
+/* Releases the key's lock. The next waiting operation gets the lock and runs before this
+ * function returns. */
 void qfs_key_unlock(QfsCoordinator *c, QfsKey *key, QfsOp *op);
-/* changes whenever the key's state may have */
+/* Returns a counter that changes whenever the key with this hash may have changed. Several keys
+ * share each counter. */
 guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash);
+/* Increments the key's change counter, which invalidates cached records and reads in progress. */
 void qfs_key_bump(QfsCoordinator *c, guint64 hash);
 
-/* The node's row of the key goes back to the acknowledged version: what is in flight is to be sent
- * there (again). Nothing is sent before the next qfs_writes_dispatch. */
+/* Notes that the node's row of the key is being reset to the acknowledged version, so that the
+ * unacknowledged writes of the key must be sent to that node again. Nothing is sent before the
+ * next qfs_writes_dispatch(). */
 void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node);
 
-/* ---- names that a new directory lacks: new_directories.c ---- */
+/* ---- Proving that a name is absent from a new directory: new_directories.c ---- */
 
 typedef struct {
-  guint64 first, last; /* these numbers were given in a row */
-  guint8 *changed;     /* bits of the keys that changed since; NULL: no number was given */
+  guint64 first, last; /* Range of consecutive file numbers that this coordinator has allocated. */
+  /* Bloom filter of the keys that have changed since `first` was allocated, or NULL if no file
+   * number has been allocated yet. */
+  guint8 *changed;
   guint n_set;
 } QfsNewDirectories;
 
-void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number); /* it is given now */
-void qfs_new_directories_note_key(QfsNewDirectories *dirs, guint64 hash);      /* it may change */
-/* TRUE: the key never had a row. FALSE: it may have one. */
+/* Notes that a file number has just been allocated. */
+void qfs_new_directories_note_number(QfsNewDirectories *dirs, guint64 number);
+/* Notes that the key with this hash may be changing. */
+void qfs_new_directories_note_key(QfsNewDirectories *dirs, guint64 hash);
+/* Returns TRUE if the key is in a newly created directory and has certainly never had a row.
+ * FALSE means that the key may have a row. */
 gboolean qfs_new_directories_lack(const QfsNewDirectories *dirs, const char *key, guint64 hash);
 
-/* ---- versions used lately: record_cache.c ---- */
+/* ---- Cache of recently used records: record_cache.c ---- */
 
 #define QFS_ABSENCES 64
 
 typedef struct {
-  GRefString *key; /* had no row; NULL: the place is free */
+  GRefString *key; /* A key that had no row, or NULL if this cache slot is free. */
   guint64 counter, epoch;
 } QfsAbsence;
 
 void qfs_record_cache_init(QfsCoordinator *c);
 void qfs_record_cache_clear(QfsCoordinator *c);
-/* What is certainly the newest acknowledged version, as if read now; borrowed, NULL: to be read. */
+/* Returns the cached record of a key (borrowed) if it is certainly still the newest acknowledged
+ * version. Returns NULL if the key must be read from a node. */
 QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key, guint64 hash);
-/* `record` (may be NULL) is the newest acknowledged version as of the key's counter now. */
+/* Caches `record`, which must be the newest acknowledged version at the current value of the
+ * key's change counter. `record` may be NULL. */
 void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record, guint64 hash);
-/* The same two for a key that has no row, as of `counter`. */
+/* Returns TRUE if the cache knows that the key still has no row. */
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash);
+/* Caches the fact that the key had no row when its change counter had the value `counter`. */
 void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
                                   guint64 counter);
 
-/* ---- the newest record of a key: read_record.c ---- */
+/* ---- Reading the newest record of a key: read_record.c ---- */
 
-/* status QFS_OK: `record` (may be a tombstone or NULL); else why not. Called once, perhaps at
- * once. */
+/* Receives the result of a fetch. With QFS_OK, `record` (borrowed) is the key's version, a
+ * tombstone, or NULL if the key has no row. The callback is called exactly once, possibly before
+ * the fetch function returns. */
 typedef void (*QfsFetchDone)(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data);
+/* Fetches the newest acknowledged version of a key. Fails with QFS_NO_QUORUM if too few replicas
+ * are available, or with QFS_IO if the only readable replica cannot read the row. */
 void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* As base of a write: versions used lately are not read again. */
+/* Like qfs_fetch(), but may answer from the record cache. Used to get the version that a write
+ * builds on. */
 void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* What the trusted nodes have, though it may have been recovered and never acknowledged: not to be
- * shown. */
+/* Like qfs_fetch(), but also returns a version that was recovered and perhaps never
+ * acknowledged. The result must not be shown to users. */
 void qfs_fetch_any(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
 
 G_END_DECLS

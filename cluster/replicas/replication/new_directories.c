@@ -1,18 +1,21 @@
-/* new_directories.c - names that a new directory certainly lacks.
+/* new_directories.c - proves without a read that a name is absent from a new directory.
  *
- * tar, cp and git make a directory and fill it, and the kernel looks each name up before it creates
- * it. Two nodes would have to say that there is no such row. But all that is in a directory whose
- * number this coordinator gave was written by this coordinator. So a Bloom filter with one hash
- * function, of the keys that changed since, proves the other keys absent (Bloom, CACM 13(7), 1970).
+ * tar, cp and git create a directory and fill it, and the kernel looks up each name before
+ * creating it. Normally two nodes would have to confirm that the row does not exist. However, if
+ * this coordinator allocated the directory's number, then it has also written everything in the
+ * directory. A Bloom filter with one hash function records the keys that have changed since the
+ * allocation, and proves that all other keys are absent (Bloom, CACM 13(7), 1970).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 #define BITS (1u << 20)
-/* With more bits set it forgets all directories, and begins anew. */
+/* When more bits than this are set, the Bloom filter is cleared and all directories are
+ * forgotten. */
 #define SET_MAX (BITS / 8)
 
-/* The low bits choose the key's counter. */
+/* Returns the key's bit in the Bloom filter. The high half of the hash is used because the low
+ * bits already select the key's change counter. */
 static guint bit_of(guint64 hash) {
   return (guint)(hash >> 32) % BITS;
 }

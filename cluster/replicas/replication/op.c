@@ -1,4 +1,4 @@
-/* op.c - see op.h. */
+/* op.c - deadlines, key locks and parking of operations. See op.h. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -39,7 +39,8 @@ static void set_deadline(QfsCoordinator *c, QfsOp *op, gint64 deadline_us) {
 
 void qfs_op_goes_on(QfsCoordinator *c, QfsOp *op) {
   const gint64 deadline_us = c->env->now_us(c->env) + (gint64)c->config.timeout_ms * 1000;
-  if (op->request == NULL || op->deadline_us >= deadline_us) /* answered: it is in no queue */
+  /* An operation that has been answered is no longer in the deadline queue. */
+  if (op->request == NULL || op->deadline_us >= deadline_us)
     return;
   set_deadline(c, op, deadline_us);
 }
@@ -115,7 +116,7 @@ void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   qfs_op_unref(c, op);
 }
 
-/* ---- keys ---- */
+/* ---- Keys ---- */
 
 QfsKey *qfs_op_use_key(QfsCoordinator *c, QfsOp *op, const char *name) {
   for (guint i = 0; i < op->n_keys; i++)
@@ -153,7 +154,7 @@ gboolean qfs_op_is_dead(QfsCoordinator *c, QfsOp *op) {
   return TRUE;
 }
 
-/* ---- parking ---- */
+/* ---- Parking ---- */
 
 void qfs_op_park(QfsCoordinator *c, QfsOp *op) {
   if (op->stalled)
@@ -195,7 +196,8 @@ static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet 
   return TRUE;
 }
 
-/* It brings next to nothing, and what is on its way may wait for the space that it makes. */
+/* Returns TRUE for a removal, which is exempt from the limit on bytes in flight. A removal adds
+ * almost no data, and the writes in flight may be waiting for the disk space that it frees. */
 static gboolean removes(const QfsOp *op) {
   return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE &&
          !BROKEN(delete_waits_for_room);
@@ -208,7 +210,8 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
       if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
           c->writes.under_way.length < QFS_WRITES_MAX)
         return TRUE;
-      qfs_wake_at(c, c->env->now_us(c->env) + FULL_LOOK_US); /* who is it that we wait for? */
+      /* Too many writes are in flight. Wake up soon to check which node is holding them up. */
+      qfs_wake_at(c, c->env->now_us(c->env) + FULL_LOOK_US);
       qfs_op_park_behind_others(c, op);
       return FALSE;
     }
@@ -225,8 +228,8 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   return FALSE;
 }
 
-/* Whoever operates the store is answered in time: he may want to do something about those who are
- * slow. */
+/* Requests to start or stop a node keep their deadline, because the operator may need a timely
+ * answer in order to deal with the slow nodes. */
 void qfs_ops_prolong(QfsCoordinator *c, gint64 by_us, gboolean all) {
   const gboolean turns_come = !qfs_writes_lack_space(c) || BROKEN(turn_awaited_behind_full_disk);
   GQueue ops = c->ops;

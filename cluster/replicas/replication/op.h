@@ -1,8 +1,14 @@
-/* op.h - the life of a request in the coordinator: its deadline, its locks, its answer.
+/* op.h - an operation, which is a request while the coordinator serves it.
  *
- * An op that cannot go on waits in exactly one place: for a lock, an acknowledgement, a node's
- * answer, or parked. Its `step` is called when it may go on. An op is answered at its deadline at
- * the latest, and lives on while something refers to it.
+ * An operation has a deadline and may hold key locks. An operation that cannot proceed waits in
+ * exactly one place: for a lock, for an acknowledgement, for a node's reply, or in the queue of
+ * parked operations. Its `step` function is called when it can proceed.
+ *
+ * The request is answered at the deadline at the latest. A timeout is reported as QFS_UNKNOWN if
+ * something was sent to a node, and as QFS_NO_QUORUM otherwise. Operations are reference counted
+ * and may outlive the answer.
+ *
+ * All functions run inside a coordinator event and never block.
  */
 #pragma once
 
@@ -11,79 +17,99 @@
 
 G_BEGIN_DECLS
 
-#define QFS_NODE_PATIENCE 10 /* timeouts until a request to open or close a node ends */
+/* A request to start or stop a node may take this many times the normal timeout. */
+#define QFS_NODE_PATIENCE 10
 
 typedef void (*QfsOpStep)(QfsCoordinator *c, QfsOp *op);
-/* The answer to a request of the coordinator itself. The request is freed afterwards. */
+/* Receives the result of a request that the coordinator issued itself. The request is freed
+ * after the callback returns. */
 typedef void (*QfsOwnDone)(QfsCoordinator *c, const QfsRequest *request, gpointer data);
 
 struct QfsOp {
-  QfsRequest *request; /* NULL once answered */
-  QfsOwnDone own_done; /* NULL: the request is a user's */
+  QfsRequest *request; /* The request, or NULL once it has been answered. */
+  QfsOwnDone own_done; /* Callback for an internal request; NULL for a user's request. */
   gpointer own_data;
   gint64 began_us, deadline_us;
-  GList link; /* in c->ops, by deadline */
+  GList link; /* Link in c->ops, which is sorted by deadline. */
   guint refs;
-  QfsOpStep step;                 /* NULL: it never parks or locks */
-  QfsOpStep on_release;           /* gives up what it holds beside keys; or NULL */
-  gboolean sent;                  /* something left for a node: the outcome is no longer certain */
-  gboolean dead;                  /* answered before anything was sent */
-  gboolean stalled;               /* in c->stalled */
-  gboolean waits_its_turn;        /* for other requests of this mount, not for nodes */
-  QfsKey *keys[QFS_TXN_KEYS_MAX]; /* in use; in the order of locking */
+  /* Function that resumes the operation; NULL if the operation never parks or takes locks. */
+  QfsOpStep step;
+  QfsOpStep on_release; /* Releases the operation's resources other than key locks. May be NULL. */
+  gboolean sent; /* A message was sent to a node, so the outcome after a timeout is unknown. */
+  /* The request was answered before anything was sent, and the operation must not continue. */
+  gboolean dead;
+  gboolean stalled; /* The operation is parked in c->stalled. */
+  /* The operation waits for other requests of this mount, not for nodes. */
+  gboolean waits_its_turn;
+  QfsKey *keys[QFS_TXN_KEYS_MAX]; /* Keys that the operation uses, in locking order. */
   guint n_keys;
   struct {
-    guint asked;      /* nodes whose figures are awaited */
-    gint64 again_us;  /* not asked again before */
-    gboolean is_last; /* if there is no space by the figures asked for last, there is none */
-  } space;            /* disk_space.c */
-  guint64 reserved;   /* bytes of the store's size: quota.h */
+    guint asked;     /* Number of nodes whose disk statistics are still awaited. */
+    gint64 again_us; /* Earliest time to ask the nodes for disk statistics again. */
+    /* The write fails if the statistics that were last requested still show too little space. */
+    gboolean is_last;
+  } space;          /* State of the wait for disk space; see disk_space.c. */
+  guint64 reserved; /* Bytes reserved against the store's size limit; see quota.h. */
 
-  /* For the code that serves the request. */
+  /* The remaining fields are private to the code that serves this kind of request. */
   guint stage, tries;
-  QfsNodeSet bad_at; /* nodes where its read met a bad row */
+  QfsNodeSet bad_at; /* Nodes on which the operation has read a corrupt row. */
   gpointer extra;
   GDestroyNotify extra_free;
 };
 
+/* Creates an operation for `request` and sets its deadline. The initial reference is released by
+ * qfs_op_finish(). */
 QfsOp *qfs_op_new(QfsCoordinator *c, QfsRequest *request, QfsOpStep step);
 QfsOp *qfs_op_ref(QfsOp *op);
 void qfs_op_unref(QfsCoordinator *c, QfsOp *op);
-/* Answers the request, once. An op that has sent nothing is dead then, and is released. */
+/* Answers the request with `status`, unless it has been answered already. An operation that has
+ * sent nothing is also marked dead and releases its locks. */
 void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status);
-/* At the head of every step. A dead op passes on the lock that it has just been given. */
+/* Returns TRUE if the operation is dead. Every step function calls this first, because a dead
+ * operation must release a lock that it has just been granted. */
 gboolean qfs_op_is_dead(QfsCoordinator *c, QfsOp *op);
-/* Where requests of this kind are counted; NULL: they change nothing. */
+/* Returns the statistics counter for this kind of change, or NULL if the request does not count
+ * as a change. */
 guint64 *qfs_change_counter(QfsCoordinator *c, const QfsRequest *request);
 
-/* ---- keys ---- */
+/* ---- Keys ---- */
 
-/* Adds a key to op->keys, unless it is there. */
+/* Adds a key to op->keys unless it is already there, and returns the key's state (borrowed). */
 QfsKey *qfs_op_use_key(QfsCoordinator *c, QfsOp *op, const char *name);
-/* FALSE: the op waits for one of them. */
+/* Locks all keys of the operation in order. Returns FALSE if the operation has to wait for one
+ * of the locks. */
 gboolean qfs_op_lock_keys(QfsOp *op);
+/* Releases all key locks that the operation holds. */
 void qfs_op_unlock_keys(QfsCoordinator *c, QfsOp *op);
-/* Gives up the keys and all else that others may wait for. */
+/* Releases the operation's key locks and all other resources that other operations may wait for. */
 void qfs_op_release(QfsCoordinator *c, QfsOp *op);
-/* Can its keys be written now? FALSE: the op is parked, or was refused. */
+/* Returns TRUE if the operation's keys can be written now. Otherwise the operation has been
+ * parked or has failed with QFS_NO_QUORUM. */
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op);
+/* Returns TRUE if the key is not blocked and a write quorum of its replicas is trusted and not
+ * in `silent`. */
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent);
 
-/* ---- waiting ---- */
+/* ---- Waiting ---- */
 
-/* The op is stepped again after the next event. */
+/* Parks the operation. Its step function is called again after the next coordinator event. */
 void qfs_op_park(QfsCoordinator *c, QfsOp *op);
-/* The same when it waits for other requests: that time does not count for its deadline. */
+/* Parks an operation that waits for other requests. The waiting time does not count towards the
+ * operation's deadline. */
 void qfs_op_park_behind_others(QfsCoordinator *c, QfsOp *op);
+/* Calls the step function of a waiting operation. */
 void qfs_op_resume(QfsCoordinator *c, QfsOp *op);
-void qfs_ops_resume(QfsCoordinator *c); /* all that are parked */
+void qfs_ops_resume(QfsCoordinator *c); /* Resumes all parked operations. */
 
-/* ---- deadlines ---- */
+/* ---- Deadlines ---- */
 
-/* It takes many steps, and has got one further: its time begins again. */
+/* Restarts the timeout of a multi-step operation that has made progress. */
 void qfs_op_goes_on(QfsCoordinator *c, QfsOp *op);
-/* All deadlines but those of NODE; or of these only those of requests that wait for others. */
+/* Extends deadlines by `by_us`: of all operations if `all` is set, and otherwise only of those
+ * that wait for other requests. Requests to start or stop a node are never extended. */
 void qfs_ops_prolong(QfsCoordinator *c, gint64 by_us, gboolean all);
+/* Fails all operations whose deadline has passed. */
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us);
 
 G_END_DECLS

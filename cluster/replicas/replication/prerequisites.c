@@ -1,11 +1,15 @@
-/* prerequisites.c - what a node must have before it is given a record.
+/* prerequisites.c - determines which data a node must have before it receives a record.
  *
- * Its chunks: after a loss of power the record may be all that is left of a value, and would be
- * spread with holes. And the intents of earlier batches that changed its key: the record may be all
- * that is left of what the batch did, or of what was written over that, and the other parts would
- * not be rolled forward. And the past versions of its key: a moment would lack the key. All as far
- * as they are not settled; what is at all who are to have it is retained until then, and sent again
- * when others are to have it (replicated_write.c).
+ * After a power failure, one node's record may be the only surviving copy. The node must
+ * therefore first receive:
+ * - the record's chunks, or recovery would spread a value with holes;
+ * - the intents of earlier batches that changed the key, or the record (or a later version)
+ *   could survive without the other parts of the batch being rolled forward;
+ * - the historical versions of the key, or a snapshot would lack the key.
+ *
+ * This applies only to prerequisites that are not yet durable. A prerequisite that has reached
+ * all of its targets is retained until it is durable, and is sent again if the targets change
+ * (replicated_write.c).
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"

@@ -1,10 +1,12 @@
-/* quota.c - see quota.h. */
+/* quota.c - counts the bytes in the store and enforces its size limit. See quota.h. */
 #include "cluster/replicas/coordinator_private.h"
 
-/* One write(2). That a value of gigabytes had no space says nothing of others. */
+/* Upper bound on the reported size of a refused write, equal to one write(2) request. The
+ * refusal of a value of several gigabytes does not mean that ordinary writes would fail. */
 #define LONGEST_TOLD (1u << 20)
 
-/* Each value is at K nodes, or at all there are. */
+/* Returns the store's size according to the nodes' statistics. Each value is counted by K nodes,
+ * or by all nodes if there are fewer than K. */
 static guint64 counted_by_nodes(const QfsCoordinator *c) {
   guint64 bytes = 0;
   guint nodes = 0;
@@ -63,7 +65,8 @@ void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord
 void qfs_quota_settled(QfsCoordinator *c) {
   const gboolean is_still =
       g_queue_is_empty(&c->writes.under_way) && c->settle.n_issued == c->settle.n_issued_at_start;
-  /* Who is away has copies that the others lack. */
+  /* The counts are too low while a node is unavailable, because its copies are missing from the
+   * sum. */
   const gboolean is_complete = (c->view.base & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
   const gboolean is_in_place = c->rebalance.run == NULL && !qfs_rebalance_is_due(c) &&
                                c->strays.run == NULL && !qfs_strays_are_due(c);

@@ -1,15 +1,18 @@
-/* quota.h - how many bytes the values of the store take, and whether a write may add some: quota.c.
+/* quota.h - accounting of the store's size, and enforcement of its size limit.
  *
- * One copy of each current value is counted: not the others, nor holes, names, attributes, or what
- * was replaced and is not yet given back to the disk.
+ * The size counts one copy of each current value. It excludes further replicas, holes, names,
+ * attributes, and replaced data whose disk space has not been freed yet.
  *
  * Invariants
- *  U1. `used` follows each acknowledgement. It begins with what the nodes count, and is that again
- *      whenever nothing is under way, so that what was recovered, repaired or given up without a
- *      request is in it then.
- *  U2. A write that makes its value longer reserves that before anything is sent: writes at the
- *      same time do not share space.
- *  U3. What adds nothing is never refused.
+ *  U1. `used` is updated at each acknowledgement. It starts from the nodes' own counts and is
+ *      reset to them whenever no write is in flight. The reset picks up changes that no request
+ *      made, such as recovered, repaired or abandoned data.
+ *  U2. A write that enlarges its value reserves the additional bytes before anything is sent, so
+ *      concurrent writes cannot claim the same space.
+ *  U3. A write that adds no bytes is never refused.
+ *
+ * All functions run inside a coordinator event and never block. A write that exceeds the limit
+ * fails with QFS_NO_SPACE.
  */
 #pragma once
 
@@ -19,23 +22,30 @@ G_BEGIN_DECLS
 
 typedef struct {
   gboolean is_known;
-  guint64 used;     /* as long as it is known */
-  guint64 reserved; /* by writes that are not acknowledged */
-  /* the shortest write that was refused since one of its length had space; 0: none */
+  guint64 used;     /* Bytes used by current values; valid only if is_known is set. */
+  guint64 reserved; /* Bytes reserved by writes that are not yet acknowledged. */
+  /* Size in bytes of the smallest refused write since a write of that size last had space, or 0
+   * if no write was refused. */
   guint64 refused;
 } QfsQuota;
 
+/* Returns the number of bytes that count against the store's size limit. */
 guint64 qfs_quota_used(const QfsCoordinator *c);
-/* Bytes of a write that was refused, and would be again; 0: none, or there is space for it by
- * now. */
+/* Returns the size in bytes of a refused write that would still exceed the size limit. Returns 0
+ * if no write was refused, or if that write would fit now. */
 guint64 qfs_quota_lacks(const QfsCoordinator *c);
-/* Does the write fit? FALSE: the op was answered. TRUE: what it adds is reserved, once, until the
- * op ends or qfs_quota_release. */
+/* Returns TRUE if the write fits within the size limit, and reserves the bytes that it adds. The
+ * reservation replaces any earlier one of `op`, and lasts until the operation ends or
+ * qfs_quota_release() is called. Otherwise fails the operation with QFS_NO_SPACE and returns
+ * FALSE. */
 gboolean qfs_quota_admits(QfsCoordinator *c, QfsOp *op, const QfsTxnWrite *write);
+/* Releases the bytes that the operation has reserved, if any. */
 void qfs_quota_release(QfsCoordinator *c, QfsOp *op);
-/* `record` is acknowledged in place of `former`; either may be NULL. */
+/* Updates the store's size after `record` has been acknowledged as the replacement of `former`.
+ * Either record may be NULL. */
 void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *former, const QfsRecord *record);
-/* A round of settling has ended: its answers told what the nodes count. */
+/* Called at the end of a sync round, whose replies carry the nodes' own byte counts. Resets the
+ * store's size to those counts if no data is in flight. */
 void qfs_quota_settled(QfsCoordinator *c);
 
 G_END_DECLS

@@ -1,22 +1,26 @@
-/* read_chunks.c - the chunks of a version, read at one holder; where it has no row, a second one is
- * asked.
+/* read_chunks.c - reads the chunks of a version from one replica and confirms holes with a
+ * second.
  *
- * An index without a row reads as zeros: a hole. But a row may also be missing where it should be,
- * lost or hidden by a damaged page. So, like the absence of a record, a hole is confirmed by a
- * second holder, if another one can answer. A row that only the second has is the right one, and
- * the first gets it (cluster/replicas/repair/chunk.c) if the version is still the newest of its key: its rows are
- * not replaced before a later one is acknowledged. A row with patches is left to the scrub: the first
- * holder may lack the patches too, and with the row alone it would answer with old bytes.
+ * A chunk index without a row is a hole and reads as zeros. However, a row may also have been
+ * lost, or be hidden by a damaged page. A hole is therefore confirmed by a second replica if one
+ * is available, just like the absence of a record.
+ *
+ * If only the second replica has the row, that row is used. It is also copied to the first
+ * replica (cluster/replicas/repair/chunk.c) if the version is still the newest of its key,
+ * because a version's rows are not replaced before a later version is acknowledged. A row with
+ * patches is left to the scrub: the first replica may lack the patches too, and would return old
+ * bytes if it had only the row.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 typedef struct {
   QfsRecord *record;
-  QfsRead *first;    /* what was found until now */
-  QfsNodeSet not_at; /* nodes not to be asked any more */
+  QfsRead *first;    /* The first node's reply, with chunks from later replies merged in. */
+  QfsNodeSet not_at; /* Nodes that must not be asked again. */
   guint answers;
-  GPtrArray *missing; /* QfsChunk without data: rows that only a later node had */
+  /* Rows that the first node lacked and a later node had (QfsChunk without data). */
+  GPtrArray *missing;
   QfsReadDone done;
   gpointer data;
 } ChunkRead;
@@ -35,7 +39,7 @@ static gboolean has_holes(const QfsRead *read) {
   return FALSE;
 }
 
-/* ---- rows that a holder lacks ---- */
+/* ---- Reporting rows that a replica lacks ---- */
 
 typedef struct {
   QfsRecord *record;
@@ -61,7 +65,7 @@ static void tell_missing(QfsCoordinator *c, const ChunkRead *cr) {
   qfs_fetch(c, lack->record->key, lack_compared, lack);
 }
 
-/* ---- reading ---- */
+/* ---- Reading ---- */
 
 static void answered(QfsCoordinator *c, QfsRead *read, gpointer data);
 
@@ -130,7 +134,8 @@ void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint 
                      QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data) {
   ChunkRead *cr = g_new0(ChunkRead, 1);
   cr->record = qfs_record_ref(record);
-  /* when all were met they may have been repaired */
+  /* If all nodes have returned corrupt rows, try them all again: the rows may have been
+   * repaired. */
   cr->not_at = (nodes & ~bad_at) != 0 ? bad_at : 0;
   cr->missing = qfs_chunks_new();
   cr->done = done;

@@ -1,10 +1,14 @@
-/* read_record.c - the newest acknowledged record of a key: the get path.
+/* read_record.c - finds the newest acknowledged record of a key.
  *
- * From memory when something about the key is in flight, else from one in-sync node. The key's
- * counter is read before and compared after: if anything was sent or forgotten meanwhile the read
- * is done again (C3). An absent row is confirmed by a second holder, because a damaged page can
- * hide a row. When no node holds the key for certain, a majority of the holders of every set since
- * the in-sync set was whole is asked.
+ * The record comes from memory if a change of the key is in flight, and otherwise from one
+ * in-sync node. The key's change counter is compared before and after the read. If it has
+ * changed, the read is repeated, so that the result was the newest acknowledged version at some
+ * point during the call. The absence of a row is confirmed by a second replica, because a
+ * damaged page can hide a row.
+ *
+ * If no available node is certain to have the key, a majority read is used. It needs replies
+ * from a majority of the key's replicas under each in-sync set since the in-sync set last
+ * equalled the base set.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -13,14 +17,14 @@ typedef struct {
   GRefString *key;
   guint64 hash;
   guint64 counter;
-  QfsNodeSet absent_at; /* nodes that said there is no row */
-  QfsNodeSet failed;    /* nodes not to be asked again */
+  QfsNodeSet absent_at; /* Nodes that reported that the key has no row. */
+  QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
   guint tries;
-  gboolean base; /* what is known from the last time will do */
-  gboolean any;  /* also what may never have been acknowledged */
+  gboolean base; /* The fetch may be answered from the record cache. */
+  gboolean any;  /* The fetch may return a version that was never acknowledged. */
   QfsFetchDone done;
   gpointer data;
-  /* majority read */
+  /* State of a majority read. */
   QfsNodeSet asked, answered;
   QfsRecord *best;
 } Fetch;
@@ -37,8 +41,9 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
   g_slice_free(Fetch, fetch);
 }
 
-/* Nobody can tell for certain now. A catch-up, which alone wants `any`, does not wait: its node may
- * be the one that all wait for. */
+/* Handles a fetch that no node can answer with certainty now: waits if that may change soon, and
+ * otherwise fails with QFS_NO_QUORUM. A catch-up, the only caller that sets `any`, never waits,
+ * because its own node may be the one that the store is waiting for. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
   if ((fetch->any && !BROKEN(catchup_waits_for_itself)) ||
       !qfs_wait_while_held_up(c, fetch_again, fetch))
@@ -98,8 +103,8 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     return;
   }
   if (read->record != NULL && read->record->seq > c->settled && !fetch->any) {
-    /* Perhaps recovered and never acknowledged: too few are left to make it so before it is
-     * shown. */
+    /* This version may have been recovered without ever being acknowledged. It must not be shown
+     * while too few replicas are left to form a write quorum. */
     QfsNodeSet holders = qfs_holders(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
     if (qfs_set_size(holders) < qfs_write_quorum(qfs_replicas(c))) {
       fetch_unknown(c, fetch);
@@ -116,13 +121,17 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   fetch_step(c, fetch);
 }
 
-/* ---- majority read ---- */
+/* ---- Majority read ---- */
 
-/* Is what was found the newest? Of every set from the one on that it was written under, enough
- * holders must have answered to meet any write quorum of them. What was written before is older
- * (C2); rows from before the phase prove nothing, they may be leftovers of an earlier time as
- * stand-in; but what the start found that the phase began with is the newest that was acknowledged,
- * or newer. */
+/* Returns TRUE if the best record of a majority read is certainly the newest version of its key.
+ *
+ * For the in-sync set under which the record was written and for each later one, the nodes that
+ * replied must intersect every write quorum. Writes under earlier sets are older versions,
+ * because versions of a key are sent in order. A row from before the sets in c->phase proves
+ * nothing, since it may be left over from a time when the node was a stand-in. The exception is
+ * a row written by the recovery that began the phase, which is at least as new as any version
+ * acknowledged before.
+ */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
       fetch->best->seq <= (fetch->any && !BROKEN(catchup_forgets_what_start_found)
@@ -131,7 +140,7 @@ static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
     return FALSE;
   for (guint i = 0; i < c->phase.n_sets; i++) {
     if (i + 1 < c->phase.n_sets && c->phase.sets[i + 1].after < fetch->best->seq)
-      continue; /* over before it was written */
+      continue; /* This in-sync set was replaced before the record was written. */
     if (!qfs_set_was_met(&c->phase.sets[i].set, fetch->hash, fetch->answered))
       return FALSE;
   }
@@ -146,10 +155,12 @@ static void written_back(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer 
 
 static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   const QfsKey *key = qfs_key_find(c, fetch->key);
-  /* else somebody only asks for it, too */
+  /* Key state without a stored version means only that another operation is also fetching the
+   * key. */
   const gboolean is_changing = key != NULL && (key->have_base || !fetch->any);
   if (is_changing || !majority_is_enough(c, fetch)) {
-    /* A whole holder that was mute has answered: it can be read again. */
+    /* If an unresponsive replica that is certain to have the key has replied after all, read
+     * from it directly. */
     const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered & ~qfs_peers_mute(c) &
                             ~fetch->failed & ~fetch->absent_at;
     if (back != 0 && !BROKEN(holder_stays_mute))
@@ -159,8 +170,8 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
     return;
   }
   if (!qfs_can_write(c)) {
-    /* Nothing about the key is in flight and the phase is all this coordinator's: it was
-     * acknowledged. */
+    /* The version must have been acknowledged: no write of the key is in flight, and this
+     * coordinator has issued all writes since the first in-sync set in c->phase. */
     fetch_end(c, fetch, QFS_OK, fetch->best);
     return;
   }

@@ -1,14 +1,16 @@
-/* record_cache.c - the newest acknowledged versions of keys that were used lately, as a base for
- * writes.
+/* record_cache.c - caches the newest acknowledged versions of recently used keys for writes.
  *
- * A write builds on the version before it; programs write the same keys again and again, and all
- * names of a directory ask for its record. An entry is a direct read that may have taken long: it
- * counts like one (C3), while the key's counter and the epoch are what they were when it was made,
- * and where a direct read would be possible now. Only versions that exist: whether a tombstone is
- * still there is the nodes' to say. Gets do not use it: they are to find rows that have gone bad.
+ * A write builds on the previous version of its key. Programs write the same keys repeatedly,
+ * and every name in a directory needs the directory's record, so the cache saves many reads.
  *
- * The kernel looks a name up before it creates it. So the last keys without a row are kept, too,
- * apart from the versions: a search for a program or a header would push those out.
+ * An entry is treated like a direct read that took a long time. It is valid while the key's
+ * change counter and the epoch are unchanged, and is used only when a direct read would be
+ * possible. Tombstones are not cached, because only the nodes know whether a tombstone has been
+ * collected. Gets bypass the cache so that they detect corrupt rows.
+ *
+ * The kernel looks up a name before it creates it, so recent keys without a row are cached too.
+ * They have a separate table, because a search for a program or a header file would otherwise
+ * push the versions out of the cache.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -19,7 +21,7 @@ typedef struct {
   QfsRecord *record;
   guint64 counter, epoch;
   gsize size;
-  GList link; /* in c->record_cache.order, the one used last at its head */
+  GList link; /* Link in the LRU list c->record_cache.order, most recently used first. */
 } Cached;
 
 static void cached_free(gpointer data) {

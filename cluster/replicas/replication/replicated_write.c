@@ -1,9 +1,10 @@
-/* replicated_write.c - replicated writes on their way: from numbering to "every holder has it".
+/* replicated_write.c - drives each write from its start until all replicas have it.
  *
- * A write is sent to the holders and to those who will hold the key: joining nodes, and the
- * target's holders of a move. Enough acknowledgements of the holders under a durable view make a
- * quorum (C1); when all holders and those have it, it is complete and kept until it is settled. It
- * is never given up while it may have been applied anywhere (C4).
+ * A write is sent to the key's replicas and to its future replicas, which are the nodes that are
+ * catching up and the targets of a running rebalance. The write is acknowledged when a write
+ * quorum of the current replicas has it, under a view that is durable on a majority of the
+ * nodes. It is complete when all current and future replicas have it, and is then retained until
+ * it is durable. A write is never abandoned while some node may have applied it.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "cluster/replicas/node/node.h"
@@ -11,8 +12,8 @@
 
 #define FULL_RETRY_US (250 * 1000)
 
-/* Who is to have it beside the holders of now: who catches up, and who holds it after the move
- * under way. */
+/* Returns the future replicas of a key: the nodes that will store the key once their catch-up or
+ * the running rebalance has finished. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
   QfsNodeSet result = BROKEN(resize_flights_to_old_holders) ? 0 : qfs_rebalance_holders(c, hash);
   for (QfsNodeSet rest = BROKEN(joins_after_copying) ? 0 : qfs_peers_in(c, PEER_JOINING); rest != 0;
@@ -35,12 +36,13 @@ QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write)
   return targets;
 }
 
-/* Do others wait for it (prerequisites.c)? */
+/* Returns TRUE if the write can be a prerequisite of other writes (see prerequisites.c). */
 static gboolean comes_first(const QfsReplicatedWrite *write) {
   return write->message->chunks != NULL || write->precedes_versions;
 }
 
-/* The key whose later versions wait for a record that comes first; newly allocated. */
+/* Returns the key whose later versions must wait for this record of an intent or historical
+ * version. The caller frees the string. */
 static char *key_behind(const QfsRecord *record) {
   char *living = qfs_past_key_living(record->key, NULL);
   return living != NULL ? living : g_strdup(record->key);
@@ -54,7 +56,8 @@ static gboolean precedes_versions(const QfsMessage *message) {
          !qfs_key_is_in(record->key, QFS_MOMENTS_DIR);
 }
 
-/* From its start until it is settled. */
+/* Registers an intent or historical version under each of its keys. The entries stay until the
+ * write is durable. */
 static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
     g_autofree char *key = key_behind(write->message->records->pdata[i]);
@@ -86,7 +89,8 @@ static void write_free(QfsCoordinator *c, QfsReplicatedWrite *write) {
   g_slice_free(QfsReplicatedWrite, write);
 }
 
-/* The message for one node: of split writes only the records that it holds. */
+/* Builds the message for one node. For a split write, the message contains only the records of
+ * which the node is a replica. */
 static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, guint node) {
   QfsMessage *message = qfs_message_copy(write->message, node);
   QfsNodeSet bit = QFS_NODE_BIT(node);
@@ -104,14 +108,15 @@ static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, gui
   return message;
 }
 
-/* Nodes whose acknowledgements count. An in-sync node that returned before the in-sync set could do
- * without it is being given what it missed, and may have been emptied before that: a start from now
- * would not believe what it has. */
+/* Returns the nodes whose acknowledgements count towards a write quorum. A node that is catching
+ * up does not count, even if it returned before it was removed from the in-sync set. Its replica
+ * may have been emptied, and a recovery would not trust its data. */
 static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
-    if (c->peer[node].catchup == NULL) /* a member of the recovery */
+    /* A joining node without a catch-up is taking part in the recovery. */
+    if (c->peer[node].catchup == NULL)
       nodes |= QFS_NODE_BIT(node);
   }
   return nodes;
@@ -133,17 +138,19 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
   return TRUE;
 }
 
-/* Do full disks leave too few holders of the key for a quorum? */
+/* Returns TRUE if so many replicas of the key have a full disk that no write quorum is possible. */
 static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedWrite *write,
                                    guint64 hash) {
   return qfs_set_size(qfs_holders(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
 }
 
-/* Applied nowhere and refused for lack of space everywhere it could have gone. */
+/* Returns TRUE if the write must fail for lack of disk space. For a record, every target must
+ * have refused the write and no node may have applied it. */
 static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (write->on_refused == NULL || qfs_space_may_come(c, write->full_since_us))
     return FALSE;
-  /* Chunks that cannot reach a write quorum are taken back: no record names them yet. */
+  /* Chunks that cannot reach a write quorum can be abandoned even if some nodes have stored
+   * them, because no record refers to them yet. */
   if (write->message->chunks != NULL && write->full != 0 && write->outstanding == 0 &&
       is_stopped_by_full(c, write, write->hashes[0]))
     return TRUE;
@@ -169,7 +176,8 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
     qfs_missed_note(c, write);
-    /* of nodes that are no holders now; if they become some, they are asked again */
+    /* Any nodes still marked as full are no longer replicas. If they become replicas again, the
+     * write is sent to them again. */
     write->full = 0;
     if (write->message->chunks != NULL)
       qfs_object_remove_write(c, write);
@@ -180,7 +188,8 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
     write->on_refused(c, write, write->data);
     qfs_deferred_wake(c);
     if (g_ptr_array_remove(c->writes.intents, write))
-      c->joiner_lost = c->view_dirty = TRUE; /* what waited for it is sent */
+      /* Triggers the dispatch of the writes that waited for the refused one. */
+      c->joiner_lost = c->view_dirty = TRUE;
     g_queue_unlink(&c->writes.under_way, &write->link);
     write_free(c, write);
   }
@@ -208,7 +217,7 @@ typedef struct {
   guint round;
 } Sent;
 
-/* Complete, but not settled. */
+/* Finds a write that is complete but not yet durable. Returns NULL if there is none. */
 static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
   for (GList *link = c->writes.retained.head; link != NULL; link = link->next)
     if (((QfsReplicatedWrite *)link->data)->seq == seq)
@@ -216,7 +225,7 @@ static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
   return NULL;
 }
 
-/* A late answer of a node that had ceased to be a holder when the write completed. */
+/* Handles a late reply from a node that was no longer a replica when the write completed. */
 static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit,
                       const QfsMessage *reply) {
   QfsReplicatedWrite *write = retained_find(c, sent->seq);
@@ -229,7 +238,7 @@ static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit,
 
 static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write);
 
-/* What waited for these chunks, or this intent. */
+/* Sends the writes that were waiting for the chunks, intent or historical version in `first`. */
 static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
   qfs_deferred_wake(c);
   if (!c->view_stable)
@@ -239,7 +248,8 @@ static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
       write_send(c, link->data);
 }
 
-/* What waited for this write, or others, because it is older. */
+/* Sends the obsolete writes that are older than write `seq`. An obsolete write refers to a
+ * discarded object and is held back until the node has the newer versions of its keys. */
 static void send_obsolete(QfsCoordinator *c, guint64 seq) {
   if (!c->writes.has_obsolete || !c->view_stable)
     return;
@@ -258,7 +268,8 @@ static void send_obsolete(QfsCoordinator *c, guint64 seq) {
 static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    /* Later versions wait for a past one, so that it must not wait for them. */
+    /* A historical version is never marked obsolete. Later versions wait for it, so making it
+     * wait for them would deadlock. */
     write->obsolete |= qfs_write_names(write, id) &&
                        !(write->precedes_versions && write->message->type == QFS_MESSAGE_APPLY);
     c->writes.has_obsolete |= write->obsolete;
@@ -272,8 +283,9 @@ static gboolean can_do_without(const QfsCoordinator *c, guint node) {
          qfs_view_has_majority(c, qfs_peers_alive(c) & others);
 }
 
-/* A full disk is one node's matter: where the holders that are left are too few for a quorum the
- * node is given up at once, and others take its place. */
+/* Marks a node with a full disk as failed at once if the node prevents a write quorum and other
+ * nodes can take its place. One full disk should not stop the whole store. Returns TRUE if the
+ * node was marked as failed. */
 static gboolean give_up_in_the_way(QfsCoordinator *c, const QfsReplicatedWrite *write,
                                    QfsPeer *peer) {
   gboolean in_the_way = FALSE;
@@ -298,7 +310,8 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   }
   write->outstanding &= ~QFS_NODE_BIT(peer->index);
   if (!qfs_peer_reply_ok(c, peer, reply)) {
-    /* an old copy of it was refused, or one that came before its patch */
+    /* Send the write again if the node refused a copy from an older epoch, or received the
+     * record before its patch. */
     if (c->view_stable && (reply->status == QFS_BUSY ||
                            (reply->status == QFS_STALE && reply->epoch <= c->epoch_seen)))
       write_send(c, write);
@@ -306,7 +319,8 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
       write->full |= QFS_NODE_BIT(peer->index);
       if (reply->stats.disk_total != 0)
         peer->stats = reply->stats;
-      write->tainted |= reply->repeated; /* an earlier copy of the request may have worked */
+      /* An earlier copy of a repeated request may have succeeded. */
+      write->tainted |= reply->repeated;
       if (write->full_since_us == 0)
         write->full_since_us = c->env->now_us(c->env);
       c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
@@ -349,7 +363,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
   write->seq = c->last_seq;
   write->message = message;
-  /* intents carry earlier ones */
+  /* Only an intent may carry records with sequence numbers below that of the write. */
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
              message->type == QFS_MESSAGE_INTENT || BROKEN(recovery_old_numbers));
@@ -373,14 +387,16 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   QFS_ANNOUNCE(write_sent, c, message);
   qfs_settle_dirty(c);
   write_send(c, write);
-  message->patch_seq = 0; /* who gets it later has answered the patch */
+  /* Any node that is sent the record later has already acknowledged the patch. */
+  message->patch_seq = 0;
   qfs_rest_end(c, message->durable);
   return write;
 }
 
-/* A node that has no space for what others have applied: asked again until it has some. If it
- * misses an acknowledged write for long it is given up, as long as the others can do without it. A
- * start, for which everybody waits, goes on without it at once. TRUE: one was given up. */
+/* Marks a node as failed if it has had no disk space for an acknowledged write for longer than
+ * the timeout, provided that the store can do without the node. Until then the write is retried.
+ * During a recovery, which all requests wait for, the node is marked at once. Returns TRUE if a
+ * node was marked as failed. */
 static gboolean give_up_full(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
   const gboolean is_late =
       write->quorum && now_us - MAX(write->full_since_us, c->past.made_room_us) >
@@ -413,7 +429,9 @@ void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
     qfs_wake_at(c, c->writes.full_retry_us);
     return;
   }
-  if (!c->view_stable) { /* nothing is sent now, and nothing but this tick asks again */
+  /* Nothing can be sent during a view change. Keep the timer running, because only this tick
+   * retries the full nodes. */
+  if (!c->view_stable) {
     c->writes.full_retry_us = now_us + FULL_RETRY_US;
     qfs_wake_at(c, c->writes.full_retry_us);
     return;
@@ -446,7 +464,7 @@ void qfs_writes_dispatch(QfsCoordinator *c) {
   }
 }
 
-/* Puts a write back among those on their way, by seq. */
+/* Moves a retained write back into the queue of incomplete writes, in sequence order. */
 static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
   g_queue_unlink(&c->writes.retained, &write->link);
   GList *after = c->writes.under_way.head;
@@ -457,14 +475,15 @@ static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
   else
     g_queue_insert_before_link(&c->writes.under_way, after, &write->link);
   if (write->message->chunks != NULL)
-    qfs_object_add_write(c, write); /* records that name them wait for them once more */
+    /* Records that refer to these chunks must wait for them again. */
+    qfs_object_add_write(c, write);
   if (write->precedes_versions)
-    /* so do parts of it, and what is written over them */
+    /* The commit of this intent, and later versions of its keys, must wait for it again. */
     g_ptr_array_add(c->writes.intents, write);
 }
 
-/* Which parts of a split write a node must have depends on the in-sync set: what it acknowledged
- * was for the old one. */
+/* Resets the acknowledgements of all split writes. The in-sync set determines which records each
+ * node must have, so acknowledgements under the previous set no longer count. */
 static void new_round(GQueue *writes) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
@@ -476,9 +495,9 @@ static void new_round(GQueue *writes) {
   }
 }
 
-/* Chunks and intents that are complete but not settled go to a new joiner too, before any record
- * that waits for them (prerequisites.c): after a power failure it may be the only one that still
- * has that. */
+/* Chunks and intents that are complete but not yet durable are also sent to a newly joining
+ * node, before any record that depends on them (prerequisites.c). After a power failure, that
+ * node may be the only one that still has the record. */
 void qfs_writes_join(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
@@ -491,8 +510,9 @@ void qfs_writes_join(QfsCoordinator *c) {
   qfs_writes_dispatch(c);
 }
 
-/* Requests to nodes that are no holders any more are not repeated under epochs to come: rows that
- * were taken away from such a node (remove_strays.c) would come back. Refused as stale they end. */
+/* Prevents pending writes to nodes that are no longer replicas from being retransmitted in later
+ * epochs. A retransmission could restore rows that remove_strays.c has deleted from such a node.
+ * The requests end when the node refuses them as stale. */
 static void leave_in_their_epoch(QfsCoordinator *c) {
   for (guint i = 1; c->env->lossy && i <= c->n_peers; i++)
     for (const GList *link = c->peer[i].rpcs.head; link != NULL; link = link->next) {
@@ -509,8 +529,8 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
     }
 }
 
-/* Settled means: at all K holders of now. What is complete under the old in-sync set but not
- * settled goes to the holders that the new in-sync set brought. */
+/* A write is durable only when all K current replicas have it. Writes that completed under the
+ * previous in-sync set and are not yet durable must therefore also go to the new replicas. */
 void qfs_writes_revive(QfsCoordinator *c) {
   new_round(&c->writes.under_way);
   new_round(&c->writes.retained);
@@ -551,10 +571,12 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
   make_obsolete(c, &c->writes.retained, id);
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
-    /* They may yet be taken back; a patch whose record was sent may not. */
+    /* Skip chunk writes that may still be refused. A patch whose record has been sent cannot be
+     * refused, so it is ended here. */
     if (!write->quorum && (write->on_refused != NULL || BROKEN(patch_after_discard)))
       continue;
-    /* who becomes a holder later gets the record, and these before it */
+    /* Treat the chunks as delivered to the current targets only. A node that becomes a replica
+     * later still receives the chunks before the record. */
     write->acked |= qfs_write_targets(c, write);
     write->full = 0;
     g_array_append_val(seqs, write->seq);
@@ -572,11 +594,11 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
 static void forget(GQueue *writes, QfsNodeSet bit) {
   for (GList *link = writes->head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    /* it may have it when it returns */
+    /* The lost node may still have the write when it returns. */
     write->tainted |= ((write->acked | write->outstanding) & bit) != 0;
     write->outstanding &= ~bit;
     write->full &= ~bit;
-    write->acked &= ~bit; /* it may come back with less than it had acknowledged */
+    write->acked &= ~bit; /* The node may return without data that it had acknowledged. */
   }
 }
 
@@ -595,7 +617,8 @@ void qfs_writes_lost_row(QfsCoordinator *c, const QfsKey *key, guint node) {
       continue;
     write->tainted |= (write->acked | write->outstanding) != 0;
     write->acked &= ~QFS_NODE_BIT(node);
-    write->outstanding = 0; /* answers that are under way may be of before */
+    /* Pending replies may date from before the row was reset, so ignore them. */
+    write->outstanding = 0;
     write->round++;
   }
 }

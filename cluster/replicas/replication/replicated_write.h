@@ -1,12 +1,23 @@
-/* replicated_write.h - replicated writes on their way to the nodes, and what has to be there before
- * them. */
+/* replicated_write.h - sending a write to all of its replicas.
+ *
+ * A replicated write is acknowledged when a write quorum has it, and complete when all replicas
+ * have it. The coordinator owns the write and retains it until it is durable, so that it can be
+ * sent to nodes that become replicas later. A node receives a record only after the record's
+ * prerequisites: its chunks, and the earlier intents and historical versions of its key.
+ *
+ * A write is never abandoned while some node may have applied it. The only failure is a lack of
+ * disk space, which is reported through `on_refused`.
+ *
+ * All functions run inside a coordinator event and never block.
+ */
 #pragma once
 
 #include "cluster/replicas/membership/peer.h"
 
 G_BEGIN_DECLS
 
-/* More than this on its way and new writes wait: memory stays bounded when a node is slow. */
+/* Limits on the bytes and the number of writes in flight. Further writes wait, so that memory
+ * use stays bounded when a node is slow. */
 #define QFS_WRITE_BYTES_MAX (32u << 20)
 #define QFS_WRITES_MAX 4096
 
@@ -14,82 +25,127 @@ typedef void (*QfsWriteDone)(QfsCoordinator *c, QfsReplicatedWrite *write, gpoin
 
 struct QfsReplicatedWrite {
   guint64 seq;
-  QfsMessage *message; /* template; records are cut down to each node's own */
+  QfsMessage *message; /* Template for the messages to the individual nodes. */
   guint n_hashes;
-  guint64 *hashes; /* one per record; or one for all that the message carries */
-  gboolean split;  /* node gets only the records it holds (hashes[i] belongs to record i) */
+  guint64 *hashes; /* Placement hashes: one per record, or a single hash for the whole message. */
+  /* Each node receives only the records of which it is a replica. hashes[i] then belongs to
+   * record i. */
+  gboolean split;
+  /* Nodes that have stored the write, that have not replied yet, and that refused it for lack of
+   * disk space. */
   QfsNodeSet acked, outstanding, full;
-  gint64 full_since_us; /* first answer for lack of space; 0: none */
-  gboolean tainted;     /* lack of space does not prove that it was not applied */
+  gint64 full_since_us; /* Time of the first refusal for lack of disk space, or 0. */
+  /* A node may have applied an earlier copy of this write, so a refusal for lack of space does
+   * not prove that no node has the write. */
+  gboolean tainted;
   gboolean quorum;
-  gboolean precedes_versions; /* an intent or a past version: later versions of its keys wait */
-  /* what it names is being discarded: newer versions are known, and a node gets these before */
+  /* The write is an intent or a historical version. A node must have it before receiving later
+   * versions of the same keys. */
+  gboolean precedes_versions;
+  /* The write refers to an object that is being discarded. A node receives this write only after
+   * the newer versions of its keys. */
   gboolean obsolete;
-  /* complete when all holders have it, though the in-sync set be smaller than a write quorum */
+  /* The write belongs to a recovery. It completes when all replicas have it, even if the in-sync
+   * set is smaller than a write quorum. */
   gboolean recovery;
-  guint round; /* of split writes: answers of an earlier round are for other parts */
+  /* Incremented when the write must be sent again, for example because the nodes need different
+   * parts of a split write. Replies to an earlier round are ignored. */
+  guint round;
   gsize bytes;
-  QfsWriteDone on_quorum; /* once; NULL after it was called */
-  /* once, when every holder has it; the write is kept until it is settled */
+  QfsWriteDone on_quorum; /* Called once when a write quorum has the write, and then set to NULL. */
+  /* Called once when every replica has the write. The write is still retained until it is
+   * durable. */
   QfsWriteDone on_complete;
-  /* no space anywhere, nothing applied; the write is freed afterwards; or NULL */
+  /* Called if the write fails for lack of disk space, after which the write is freed. If NULL,
+   * the write waits for space instead. */
   QfsWriteDone on_refused;
   gpointer data;
-  GList link; /* in c->writes.under_way, by seq */
+  /* Link in c->writes.under_way, which is sorted by sequence number, or in c->writes.retained. */
+  GList link;
 };
 
-/* Sends a write under the number that qfs_next_seq gave last; hashes are copied. Must be called
- * only while writes are possible. */
+/* Starts a replicated write with the sequence number that qfs_next_seq() returned last. Takes
+ * ownership of `message`, copies `hashes`, and returns the write (borrowed). Any callback may be
+ * NULL. May be called only while the store accepts writes. */
 QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
                                     guint n_hashes, gboolean split, gpointer data,
                                     QfsWriteDone on_quorum, QfsWriteDone on_complete,
                                     QfsWriteDone on_refused);
-/* The number of the next write; records and chunks of it carry it. */
+/* Allocates the sequence number of the next write. The write's records and chunks carry this
+ * number. */
 guint64 qfs_next_seq(QfsCoordinator *c);
-void qfs_writes_dispatch(QfsCoordinator *c); /* after a view change or a new joiner */
-gboolean qfs_write_is_under_way(QfsCoordinator *c, guint64 seq); /* not yet at all holders */
-void qfs_write_forget(QfsCoordinator *c, guint64 seq); /* complete, and not to be sent again */
-/* The object is garbage: who lacks chunks of it, perhaps for want of space, does not get them after
- * they were discarded. */
+/* Sends each incomplete write to the nodes that still need it, and checks whether it has reached
+ * a quorum. Called after a view change or when a node starts to catch up. */
+void qfs_writes_dispatch(QfsCoordinator *c);
+/* Returns TRUE if the write `seq` has not yet reached all replicas. */
+gboolean qfs_write_is_under_way(QfsCoordinator *c, guint64 seq);
+/* Frees a complete write before it is durable, so that it is never sent again. */
+void qfs_write_forget(QfsCoordinator *c, guint64 seq);
+/* Stops sending the chunks of an object that is being discarded. Otherwise a node that lacks
+ * some chunks, perhaps because its disk was full, could receive them after the discard. */
 void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id);
-/* Has a node refused a write for lack of space that is still under way? That may last for ever. */
+/* Returns TRUE if a node has refused an incomplete write for lack of disk space. Such a write
+ * may stay incomplete indefinitely. */
 gboolean qfs_writes_lack_space(const QfsCoordinator *c);
+/* Retries writes on nodes that had no disk space, and marks a node as failed if it stays full
+ * for too long. */
 void qfs_writes_tick(QfsCoordinator *c, gint64 now_us);
-void qfs_writes_revive(QfsCoordinator *c);                     /* after the in-sync set changed */
-void qfs_writes_join(QfsCoordinator *c);                       /* after a node began to join */
-void qfs_writes_settled(QfsCoordinator *c);                    /* after the mark moved */
-void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer); /* its outstanding bits */
+/* Called after the in-sync set has changed. Writes that are not yet durable become incomplete
+ * again if a new replica lacks them. */
+void qfs_writes_revive(QfsCoordinator *c);
+/* Called when a node starts to catch up. Sends the node the chunks, intents and historical
+ * versions that are not yet durable. */
+void qfs_writes_join(QfsCoordinator *c);
+/* Frees the retained writes that the durable mark has passed. */
+void qfs_writes_settled(QfsCoordinator *c);
+/* Forgets the acknowledgements and pending replies of a node that was lost. */
+void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer);
+/* Returns all nodes that must receive the write: the union of qfs_key_targets() over its hashes. */
 QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write);
-QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash); /* of what changes the key alone */
+/* Returns the nodes that must receive a write of one key: its replicas, and the nodes that will
+ * become its replicas by a catch-up or a rebalance. */
+QfsNodeSet qfs_key_targets(QfsCoordinator *c, guint64 hash);
 
-/* ---- what nodes that are away miss: cluster/replicas/membership/lag.c ---- */
+/* ---- Keys that unavailable nodes have missed: cluster/replicas/membership/lag.c ---- */
 
-void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write); /* it is complete */
-void qfs_missed_forget(QfsPeer *peer); /* it is in sync, or ends */
-/* keys, QFS_BEHIND_MAX at most; -1: it is not known */
+/* Adds the keys of a complete write to the missed keys of the unavailable nodes. */
+void qfs_missed_note(QfsCoordinator *c, const QfsReplicatedWrite *write);
+/* Clears the node's missed keys, because the node is in sync again or is being freed. */
+void qfs_missed_forget(QfsPeer *peer);
+/* Returns the number of keys that the node has missed, at most QFS_BEHIND_MAX, or -1 if the
+ * number is unknown. */
 gint64 qfs_missed_count(const QfsPeer *peer);
 
-/* ---- what must come first: prerequisites.c ---- */
+/* ---- Data that a node must have before a record: prerequisites.c ---- */
 
-/* Nodes that must not get it yet: what has to be there before it is on its way to them. */
+/* Returns the nodes that must not receive `record` yet, because its chunks or an earlier intent
+ * or historical version of its key are still in flight to them. */
 QfsNodeSet qfs_prerequisites_missing(QfsCoordinator *c, const QfsRecord *record);
+/* Returns the nodes that must not receive `write` yet, because they lack one of its
+ * prerequisites. */
 QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write);
-/* The same of the chunks of the object which a record with number `seq` may name. */
+/* Returns the nodes that still lack chunks of the object that a record with sequence number
+ * `seq` may refer to. */
 QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq);
-/* May `write` have been held back because of `first`, which is chunks or an intent? */
+/* Returns TRUE if `first`, a write of chunks, an intent or a historical version, may be a
+ * prerequisite of `write`. */
 gboolean qfs_write_waits_for(const QfsReplicatedWrite *write, const QfsReplicatedWrite *first);
-/* Does some record of it name the object? */
+/* Returns TRUE if some record in the write refers to the object `id`. */
 gboolean qfs_write_names(const QfsReplicatedWrite *write, QfsObjectId id);
 
-/* ---- records to be copied to a node that lacks what must come first: deferred_copies.c ---- */
+/* ---- Record copies that wait for their prerequisites: deferred_copies.c ---- */
 
-/* TRUE: not yet, and it was added to `deferred`. */
+/* If `node` still lacks a prerequisite of `record`, adds a reference to the record to `deferred`
+ * and returns TRUE. Returns FALSE if the record may be copied now. */
 gboolean qfs_deferred_add(QfsCoordinator *c, GPtrArray *deferred, guint node, QfsRecord *record);
-/* Takes those out that need not wait any more; NULL: none. Then the view is evaluated again when
- * that may have changed. */
+/* Removes the records that may now be copied to `node` from `deferred` and returns them in a new
+ * array, or returns NULL if there are none. If records remain, the coordinator re-evaluates the
+ * view once their prerequisites may have arrived. */
 GPtrArray *qfs_deferred_take(QfsCoordinator *c, GPtrArray *deferred, guint node);
-void qfs_deferred_wake(QfsCoordinator *c); /* something has arrived somewhere, or does not come */
-/* For the metrics: the rows of the message are copied to a node. */
+/* Makes deferred copies check their prerequisites again. Called when a prerequisite has reached
+ * a node or has been refused. */
+void qfs_deferred_wake(QfsCoordinator *c);
+/* Adds the records or chunks of a message to the metrics of rows copied between nodes. */
 void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message);
 
 G_END_DECLS

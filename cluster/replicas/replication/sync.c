@@ -1,9 +1,12 @@
-/* sync.c - moves the settled mark: in rounds, every in-sync node makes all that it has durable.
+/* sync.c - advances the durable mark by sync rounds.
  *
- * A round takes the mark m below which every write is complete, asks all in-sync nodes to put
- * everything on stable storage and to remember m, and when all of them have, m is settled (C5). The
- * nodes learn that by the next round, or by one more when it gets quiet. A node's own mark is
- * durable before the settled one is: a file that shows less than the settled mark is an older copy.
+ * A sync round takes the sequence number m up to which every write has reached all replicas. It
+ * asks all in-sync nodes to flush everything to stable storage and to store m as their own mark.
+ * When all of them have done so, m becomes the durable mark. The nodes learn the new durable
+ * mark in the next round; one extra round is run when the writes stop.
+ *
+ * A node's own mark is always on stable storage before the durable mark reaches it. A replica
+ * whose mark is below the durable mark must therefore be an outdated copy.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -19,8 +22,8 @@ void qfs_settle_soon(QfsCoordinator *c) {
   qfs_wake_at(c, c->settle.at_us);
 }
 
-/* Schedules a round, unless one is due earlier. If many bytes wait to be settled, the round is due
- * after `urgent_delay_us` instead of the usual delay. */
+/* Schedules a sync round, unless one is due earlier. If many bytes are not yet durable, the
+ * round is due after `urgent_delay_us` instead of the usual delay. */
 static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
   const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->settle.is_running;
   const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SETTLE_DELAY_US;
@@ -56,7 +59,8 @@ static void settle_finish(QfsCoordinator *c) {
   qfs_garbage_collect(c);
   if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
       qfs_strays_are_due(c) || c->view.n_unsettled > 1 || c->view.n_partial_starts > 0)
-    c->view_dirty = TRUE; /* the list of unsettled sets may shrink */
+    /* The view may now drop old in-sync sets whose writes have become durable. */
+    c->view_dirty = TRUE;
   gboolean again = !qfs_is_settled(c) || c->settle.told < c->settled ||
                    (!qfs_is_at_rest(c) && qfs_may_rest(c)) || qfs_garbage_waits(c);
   if (again && c->closing && qfs_is_settled(c))
@@ -68,8 +72,8 @@ static void settle_finish(QfsCoordinator *c) {
 
 static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
-  /* Without space for its mark a node has missed nothing: where the others need it, it stays, and
-   * the next round asks again. */
+  /* A node that had no disk space to store its mark has not missed any write. It stays in sync
+   * if the other nodes need it, and the next round asks it again. */
   if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
     reply = NULL;
   else if (reply != NULL)
@@ -79,7 +83,8 @@ static void settle_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     return;
   }
   if ((reply == NULL || c->view_stale) && !BROKEN(settle_despite_loss)) {
-    c->settle.is_running = FALSE; /* try again when the view has followed */
+    /* Abort the sync round, and retry after the view has been updated. */
+    c->settle.is_running = FALSE;
     qfs_settle_dirty(c);
     return;
   }
@@ -100,10 +105,10 @@ void qfs_settle_now(QfsCoordinator *c) {
     return;
   if (!BROKEN(full_node_keeps_unsettled))
     qfs_peers_leave_full(c);
-  /* All in-sync nodes must take part: wait until the view has dropped who is away. And nobody else
-   * may think that it is of the in-sync set: nodes may remember a proposal that was given up and
-   * named them, and the next start may go by it; then a mark that moved without them makes them
-   * look like older copies. */
+  /* All in-sync nodes must take part in a sync round, so wait until the view has dropped the
+   * unavailable ones. Also wait while the view is stale: nodes may remember an abandoned
+   * proposal that listed them as in sync, and the next recovery may use that proposal. If the
+   * durable mark advanced without those nodes, their replicas would look like outdated copies. */
   QfsNodeSet members = c->view.in_sync;
   if (c->settle.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
       c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
@@ -134,7 +139,7 @@ void qfs_settle_tick(QfsCoordinator *c, gint64 now_us) {
     qfs_wake_at(c, c->settle.at_us);
 }
 
-/* ---- the ceilings of the clock and of numbers ---- */
+/* ---- Durable upper bounds for timestamps and file numbers ---- */
 
 typedef struct {
   guint refs;

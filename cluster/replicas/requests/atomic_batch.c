@@ -1,10 +1,11 @@
-/* atomic_batch.c - several keys changed in one step, behind an intent.
+/* atomic_batch.c - changes several keys atomically by means of an intent.
  *
- *   intent on a write quorum of all -> commit on a write quorum of all
+ * The intent, which contains all new records, is first stored on a write quorum of every key.
+ * The commit then goes to a write quorum of every key, and each replica applies its own part.
  *
- * The intent is the commit point: a holder that has it applies its part when told, and recovery
- * rolls forward every intent that it finds, so after a crash all parts are there or none. Only
- * records move; chunks stay where their object id says.
+ * The intent is the commit point. Recovery rolls forward the intents that it finds, so after a
+ * crash either all parts exist or none does. Only records move; chunks stay on the nodes that
+ * their object ID determines.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"

@@ -1,4 +1,5 @@
-/* commit.c - one record goes to its holders; and what follows when writes are acknowledged. */
+/* commit.c - sends a transaction's record to its replicas, and finishes the transaction once it
+ * is acknowledged. */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 
@@ -16,7 +17,8 @@ static void tell_watchers(const QfsTransaction *t) {
     config->changed(&t->txn.events[i], config->changed_data);
 }
 
-/* cluster/replicas/replication/history_state.h H2 */
+/* Stores each replaced version that a snapshot needs as a historical version. This must happen
+ * before the new versions are sent. */
 static void keep_replaced(QfsTransaction *t) {
   QFS_ANNOUNCE(before_change, t->c);
   t->moment = qfs_past_newest(t->c);
@@ -36,7 +38,8 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   for (guint i = 0; i < t->txn.n_writes; i++) {
     QfsKey *key = qfs_transaction_key(t, i);
     QfsRecord *record = t->txn.writes[i].record;
-    g_assert(qfs_record_compare(record, key->newest) > 0); /* coordinator.h C2 */
+    /* A version is sent only if it wins over all earlier versions of its key. */
+    g_assert(qfs_record_compare(record, key->newest) > 0);
     record->seq = seq;
     record->birth = t->is_note ? t->txn.writes[i].base->birth : seq;
     qfs_record_unref(key->newest);
@@ -52,8 +55,9 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   return message;
 }
 
-/* No living record names the object of `base` any more. Past ones may, if it is as old as a
- * moment. */
+/* Disposes of the object of `base`, which no current record refers to any more. If the object is
+ * at least as old as a snapshot, historical versions may still use it, so it is swept instead of
+ * discarded. */
 static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
   if (t->moment != 0 && qfs_spans_get(base->spans, 0).lo <= t->moment &&
       !BROKEN(past_object_dropped))
@@ -65,14 +69,15 @@ static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *b
 void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
-  /* Not sooner: a write that is refused must not cost the old value its chunks. */
+  /* Old chunks become garbage only after the acknowledgement, because a refused write must leave
+   * the old value intact. */
   for (guint i = 0; i < txn->n_writes; i++)
     if (qfs_txn_drops_object(txn, i))
       drop_object(t, seq, txn->writes[i].base);
   if (BROKEN(garbage_early))
     qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);
-  /* Before the ops that wait for these keys are answered. */
+  /* Notify watchers before the operations that wait for these keys are answered. */
   if (!BROKEN(tell_before_quorum))
     tell_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
@@ -84,9 +89,10 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   qfs_op_release(c, t->op);
 }
 
-/* ---- one record ---- */
+/* ---- Committing a single record ---- */
 
-/* Is the new value empty or shorter than the old one, with no more attributes? */
+/* Returns TRUE if the write empties or shortens an existing value and does not enlarge its
+ * extended attributes. */
 static gboolean frees_space(const QfsTxnWrite *write) {
   const QfsRecord *base = write->base, *record = write->record;
   return qfs_record_exists(base) &&
@@ -117,8 +123,9 @@ static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   qfs_op_unref(c, t->op);
 }
 
-/* Every disk that it could have gone to is full. A later write that builds on it may still show
- * it. */
+/* Handles a record that every target refused because its disk is full. If a later write has
+ * built on the record, its change may still become visible, so the result is QFS_UNKNOWN instead
+ * of QFS_NO_SPACE. */
 static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
   const QfsTransaction *t = op->extra;
@@ -134,8 +141,8 @@ static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
 
 void qfs_commit_record(QfsTransaction *t) {
   QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_APPLY);
-  /* A record whose chunks are stored is not taken back: it takes the reserve, or waits for
-   * space. */
+  /* A record whose chunks are already stored cannot be refused. It uses the nodes' reserved disk
+   * space, or waits for space. */
   const gboolean has_chunks = t->chunks.rows != NULL;
   message->is_overdue = has_chunks || t->txn.is_promised;
   message->patch_seq = t->chunks.patch_seq;
@@ -145,7 +152,7 @@ void qfs_commit_record(QfsTransaction *t) {
   qfs_op_unlock_keys(t->c, t->op);
 }
 
-/* ---- a version that stays ---- */
+/* ---- Confirming a version that is already stored ---- */
 
 static void confirmed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   qfs_commit_answer(((QfsOp *)data)->extra);
@@ -155,8 +162,8 @@ static void confirmed_everywhere(QfsCoordinator *c, QfsReplicatedWrite *write, g
   qfs_op_unref(c, data);
 }
 
-/* A holder may have been lost since the version was acknowledged. Then the version is sent
- * again. */
+/* A replica may have been lost since the version was acknowledged. In that case the version is
+ * sent again before the request is answered. */
 void qfs_commit_confirm(QfsTransaction *t) {
   QfsCoordinator *c = t->c;
   const QfsRecord *stored = t->txn.record;

@@ -1,10 +1,11 @@
-/* directories.c - see directories.h. */
+/* directories.c - lookup of directories by number, directory claims, and paths for messages. See
+ * directories.h. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
 #include <string.h>
 
-/* Places that are remembered at most; when there are more all are forgotten. */
+/* Maximum number of cached directory locations. The whole cache is cleared when it is full. */
 #define PLACES_MAX 65536
 
 static gpointer by_number(guint64 number) {
@@ -23,15 +24,17 @@ void qfs_directories_clear(QfsCoordinator *c) {
   g_hash_table_unref(c->directories.removing);
 }
 
-/* ---- where they are ---- */
+/* ---- Finding a directory by its number ---- */
 
 typedef struct {
   guint64 number;
-  gboolean is_any; /* not only a directory */
-  char *place;     /* where it was last; NULL: not known, or not any more */
-  /* where some node has it; the last one is asked for next. NULL: nobody was asked yet */
+  gboolean is_any; /* The search accepts any kind of file, not only a directory. */
+  /* The cached key that is being tried, or NULL if none is known or the cached key was wrong. */
+  char *place;
+  /* Keys under which some node has the file, tried from last to first. NULL until the nodes have
+   * been asked. */
   GPtrArray *keys;
-  gboolean is_partial; /* others may know more */
+  gboolean is_partial; /* Some nodes did not reply and may know further keys. */
   QfsFetchDone done;
   gpointer data;
 } Search;
@@ -80,7 +83,7 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
     return;
   }
   if (search->place != NULL && g_strcmp0(last_place(c, search), search->place) == 0)
-    /* it is not there any more */
+    /* The directory is no longer at its cached location. */
     g_hash_table_remove(c->directories.places, by_number(search->number));
   g_clear_pointer(&search->place, g_free);
   next_key(c, search);
@@ -108,13 +111,14 @@ static void go_to_place(QfsCoordinator *c, Search *search) {
     next_key(c, search);
 }
 
-/* A node may not know yet that it was removed or moved: so the holders of each key have the last
- * word. */
+/* Tries the next candidate key. Each key is fetched from its replicas, because the node that
+ * listed it may not know yet that the file was removed or moved. */
 static void next_key(QfsCoordinator *c, Search *search) {
   if (search->keys == NULL) {
     qfs_list_numbered(c, search->number, listed, search);
   } else if (search->keys->len == 0 && last_place(c, search) != NULL) {
-    g_clear_pointer(&search->keys, g_ptr_array_unref); /* it was moved, or made, meanwhile */
+    /* The directory was moved or created during the search, so start over. */
+    g_clear_pointer(&search->keys, g_ptr_array_unref);
     go_to_place(c, search);
   } else if (search->keys->len == 0) {
     end(c, search, search->is_partial ? QFS_NO_QUORUM : QFS_OK, NULL);
@@ -136,7 +140,7 @@ void qfs_numbered_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gp
   go_to_place(c, search);
 }
 
-/* ---- claims ---- */
+/* ---- Claims ---- */
 
 static void count(GHashTable *table, guint64 number, int change) {
   const guint n = GPOINTER_TO_UINT(g_hash_table_lookup(table, by_number(number))) + (guint)change;
@@ -180,7 +184,7 @@ void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
     c->directories.moving = NULL;
 }
 
-/* ---- for people ---- */
+/* ---- Paths for messages ---- */
 
 static const char *place_of(guint64 number, gconstpointer places) {
   return g_hash_table_lookup((GHashTable *)places, by_number(number));
@@ -195,7 +199,7 @@ char *qfs_key_path(const QfsCoordinator *c, const char *key) {
 
 typedef struct {
   char *key;
-  guint64 number; /* of the directory that is looked for */
+  guint64 number; /* Number of the ancestor directory to fetch next. */
   QfsPathDone done;
   gpointer data;
 } PathSearch;

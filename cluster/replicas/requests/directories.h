@@ -1,13 +1,17 @@
-/* directories.h - directories by their numbers: where they are, and who may make or remove
- * something there.
+/* directories.h - finds directories by number, and serializes conflicting changes to them.
  *
- * What is in a directory has its number in the key, so that renaming it changes one record. Whoever
- * has such a key finds the directory's own record here.
+ * The key of each directory entry contains the number of its directory, so renaming a directory
+ * changes only one record. This module finds the directory's own record from that number. It
+ * also provides claims, which are the locks that a transaction takes on directories.
  *
  * Invariants
- *   D1. While something is being made in a directory it is not removed, and the other way round:
- *       the later one waits.
- *   D2. One directory at a time is moved to another parent: two at a time could end in each other.
+ *  D1. A directory is never removed while an entry is being created in it, and no entry is
+ *      created in a directory that is being removed. The later operation waits.
+ *  D2. Only one directory at a time is moved to another parent, because two concurrent moves
+ *      could put each directory inside the other.
+ *
+ * All functions run inside a coordinator event and never block. A fetch reports errors to its
+ * callback.
  */
 #pragma once
 
@@ -18,30 +22,39 @@ G_BEGIN_DECLS
 void qfs_directories_init(QfsCoordinator *c);
 void qfs_directories_clear(QfsCoordinator *c);
 
-/* The directory's newest acknowledged record; NULL with QFS_OK: there is none of this number, or it
- * is the root, which has none before somebody changed it. Called once, perhaps at once. */
+/* Fetches the newest acknowledged record of the directory with this number. A NULL record with
+ * QFS_OK means that no such directory exists, or that it is the root, which has no record until
+ * it is first changed. `done` is called once, possibly before this function returns. */
 void qfs_directory_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gpointer data);
-/* The same of any file, which has other records at its names if these are several. */
+/* Like qfs_directory_fetch(), but for any kind of file. For a file with hard links, the result
+ * is the file's own record and not the record of one of its names. */
 void qfs_numbered_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gpointer data);
-/* This version of a directory is the newest one: it is looked for there next time. */
+/* Remembers the key of a directory's newest record, so that the next search for the directory's
+ * number tries that key first. */
 void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record);
 
-/* What people call the key, newly allocated: its path, as far as directories are remembered; of
- * others the number. */
+/* Returns the path of a key for use in messages. A directory whose location is not cached
+ * appears as its number. The caller frees the string. */
 char *qfs_key_path(const QfsCoordinator *c, const char *key);
-/* The same after looking for the directories. `path` is borrowed. Called once, perhaps at once. */
+/* Receives the path from qfs_key_find_path(). `path` is borrowed. */
 typedef void (*QfsPathDone)(QfsCoordinator *c, const char *path, gpointer data);
+/* Like qfs_key_path(), but first fetches the key's ancestor directories. `done` is called once,
+ * possibly before this function returns. */
 void qfs_key_find_path(QfsCoordinator *c, const char *key, QfsPathDone done, gpointer data);
 
-/* What one transaction holds, until qfs_claims_end. Zeroed: nothing. */
+/* The directory claims that one transaction holds until qfs_claims_end(). A zeroed structure
+ * holds no claims. */
 typedef struct {
-  guint64 creating_in, removing; /* numbers of directories; 0: none */
+  guint64 creating_in, removing; /* Directory numbers, or 0 for no claim. */
 } QfsClaims;
 
-/* D1, D2. FALSE: others have to end first; ask again. */
+/* These functions claim the right to create an entry in a directory, to remove a directory, and
+ * to move a directory to another parent. They return FALSE while another transaction holds a
+ * conflicting claim; the caller must then try again later. */
 gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number);
 gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number);
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims);
+/* Releases all directory claims of a transaction. */
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims);
 
 G_END_DECLS

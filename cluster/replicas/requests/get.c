@@ -1,21 +1,24 @@
-/* get.c - GET: a transaction (kv.h) that locks nothing, and sees acknowledged versions only.
+/* get.c - serves GET as a transaction (kv.h) that takes no locks and sees only acknowledged
+ * versions.
  *
- * The rule reads a name, and the file behind it if the name is a hard link. If something happened
- * to the name meanwhile, both are read again.
+ * The rule reads a name and, if the name is a hard link, the file that it refers to. If the name
+ * has changed between the two reads, both are repeated.
  */
 #include "cluster/files/files.h"
 #include "cluster/replicas/coordinator_private.h"
 
 typedef struct {
-  QfsTxn txn; /* first: the rule's pointer is one to this */
+  /* Must be the first member, because the QfsTxn pointer that the rule passes back is cast to
+   * this structure. */
+  QfsTxn txn;
   QfsCoordinator *c;
   QfsOp *op;
-  QfsFetchThen fetch_then; /* NULL: it reads the present */
+  QfsFetchThen fetch_then; /* Finds a version in a snapshot; NULL when the current state is read. */
   QfsRecord *answers[2];
   guint n_answers;
-  guint n_asked; /* in this run of the rule */
+  guint n_asked; /* Number of records that the current run of the rule has asked for. */
   gboolean is_deciding;
-  guint64 counter; /* of the name, when the file was asked for */
+  guint64 counter; /* The name's change counter at the time when the linked file was requested. */
 } Get;
 
 static void run(Get *get) {
@@ -38,7 +41,7 @@ static void forget_answers(Get *get) {
 }
 
 static guint64 name_counter(const Get *get) {
-  return get->fetch_then != NULL ? 0 /* a moment does not change */
+  return get->fetch_then != NULL ? 0 /* A snapshot never changes. */
                                  : qfs_key_counter(get->c, qfs_key_hash(get->op->request->key));
 }
 

@@ -1,10 +1,12 @@
-/* list.c - LIST: one page of a directory, merged from enough in-sync nodes to see every key.
+/* list.c - lists one page of a directory by merging the listings of enough in-sync nodes.
  *
- * Any N-K+1 of the base nodes include a holder of every key. Rows whose key has something in flight
- * are replaced by what is acknowledged, both as of the start and as of the end of the page.
- * Tombstones count as rows, and a directory may have had a million of names: as long as the nodes
- * answer, who asked goes on waiting. All lists are in the order of names, and so is what they
- * become.
+ * Any N-K+1 nodes of the base set include a replica of every key. For a key with a write in
+ * flight, the acknowledged version in memory overrides the nodes' rows; memory is consulted both
+ * before and after the nodes are read.
+ *
+ * Nodes also return tombstones, and a directory may have a million of them. The request's
+ * deadline is therefore extended for as long as the nodes keep replying. All lists, including
+ * the merged result, are sorted by name.
  */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
@@ -16,25 +18,33 @@
 
 typedef struct {
   char *dir, *after;
-  /* of a file that is looked for: then names are whole keys; 0: what is in `dir` is listed */
+  /* Number of the file to search for, in which case the names in this structure are whole keys;
+   * or 0 to list `dir`. */
   guint64 number;
   guint limit;
-  guint reach; /* rows that are read from a node at once; more and more while they are tombstones */
+  /* Number of rows to read from each node at once. It grows while the nodes return only
+   * tombstones. */
+  guint reach;
   QfsNodeSet failed;
   guint left, tries;
-  guint64 base_epoch; /* `left` was reckoned by the base of this view */
+  /* Epoch of the base set from which the number of required replies was computed. */
+  guint64 base_epoch;
   QfsStatus status;
-  gboolean repairing; /* a bad row was met */
-  gboolean whole;     /* with data */
+  gboolean repairing; /* A node reported a corrupt row, which is being repaired. */
+  gboolean whole;     /* The records are read with their inline data. */
   gboolean with_tombstones;
   gboolean more;
-  /* of a file that is looked for: too few nodes answer to say that there is none */
+  /* In a search by file number: too few nodes are available to prove that the file does not
+   * exist. */
   gboolean partial;
-  char *cut;     /* smallest last name of the nodes that have more: beyond it is unknown */
-  gsize name_at; /* where the name begins in a key of the directory */
-  /* QfsRecord in the order of names, of each the newest; NULL: nothing was asked yet */
+  /* The smallest last name among the nodes that have more rows. The listing is incomplete beyond
+   * this name. */
+  char *cut;
+  gsize name_at; /* Offset of the file name within a key of this directory. */
+  /* The newest record found for each name (QfsRecord), sorted by name. NULL until the nodes are
+   * first asked. */
   GPtrArray *found;
-  QfsOp *op; /* borrowed, of `data`; NULL: none waits for it */
+  QfsOp *op; /* The operation that waits for the page, or NULL. The reference is held by `data`. */
   QfsListDone done;
   gpointer data;
 } Page;
@@ -57,7 +67,8 @@ static const char *name_of(const Page *page, const QfsRecord *record) {
   return name_in(page, record->key);
 }
 
-/* Which of two lists has the next name: <0 a, >0 b, 0 both. */
+/* Compares the next names of two lists being merged, where NULL is the end of a list. Returns a
+ * negative value if `a` comes first, a positive value if `b` does, and 0 if they are equal. */
 static int next_of(const char *a, const char *b) {
   return a == NULL ? 1 : b == NULL ? -1 : strcmp(a, b);
 }
@@ -66,14 +77,14 @@ static const char *name_at(const Page *page, const GPtrArray *records, guint i) 
   return i < records->len ? name_of(page, records->pdata[i]) : NULL;
 }
 
-/* The newer of two versions; the other one is given back. */
+/* Returns the newer of two versions and releases the reference to the other. */
 static QfsRecord *newer(QfsRecord *a, QfsRecord *b) {
   const gboolean first = (qfs_record_compare(a, b) >= 0) != BROKEN(list_takes_older);
   qfs_record_unref(first ? b : a);
   return first ? a : b;
 }
 
-/* What a node answered, in the order of names, comes to what was found. Takes the records. */
+/* Merges a node's sorted listing into page->found. Takes the records out of `list`. */
 static void found(Page *page, GPtrArray *list) {
   GPtrArray *known = page->found,
             *both = g_ptr_array_new_full(known->len + list->len, (GDestroyNotify)qfs_record_unref);
@@ -88,12 +99,13 @@ static void found(Page *page, GPtrArray *list) {
   page->found = both;
 }
 
-/* keys of one directory, or any where names are whole keys */
+/* Orders QfsKey pointers by their whole key. Within one directory, this is the order of names. */
 static gint by_name(gconstpointer a, gconstpointer b) {
   return strcmp((*(QfsKey *const *)a)->key, (*(QfsKey *const *)b)->key);
 }
 
-/* Those that are in memory of the directory behind the page's beginning, in the order of names. */
+/* Returns the in-memory keys that belong to the listed directory and follow the start of the
+ * page, sorted by name. */
 static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
   GPtrArray *keys = g_ptr_array_new();
   GHashTableIter iter;
@@ -124,7 +136,8 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
   return keys;
 }
 
-/* What is acknowledged of keys in memory when the nodes are asked. */
+/* Initializes page->found with the acknowledged versions of the keys that are in memory when the
+ * nodes are asked. */
 static void find_in_memory(QfsCoordinator *c, Page *page) {
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
   g_clear_pointer(&page->found, g_ptr_array_unref);
@@ -136,8 +149,9 @@ static void find_in_memory(QfsCoordinator *c, Page *page) {
   }
 }
 
-/* Puts what was found into `entries`, up to the cut and as many as are wanted. What is in memory of
- * a key by now decides, whatever was read. TRUE: there is more, within the cut. */
+/* Fills `entries` with the records found, up to page->cut and page->limit. A key's acknowledged
+ * version in memory overrides the row that was read. Returns TRUE if further records remain
+ * before page->cut. */
 static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
   for (guint i = 0, j = 0; i < page->found->len || j < keys->len;) {
     const QfsKey *key = j < keys->len ? keys->pdata[j] : NULL;
@@ -154,7 +168,8 @@ static gboolean fill(Page *page, const GPtrArray *keys, GPtrArray *entries) {
       continue;
     if (record != NULL && entries->len == page->limit)
       return TRUE;
-    /* tombstones count as places, not as entries */
+    /* A tombstone can show that the page has a continuation, but is returned only if the caller
+     * asked for tombstones. */
     if (record != NULL && (page->with_tombstones || qfs_record_exists(record)))
       g_ptr_array_add(entries, qfs_record_ref(record));
   }
@@ -166,7 +181,8 @@ static void page_end(QfsCoordinator *c, Page *page) {
   g_autoptr(GPtrArray) entries =
       g_ptr_array_new_full(page->limit, (GDestroyNotify)qfs_record_unref);
   const gboolean more = fill(page, keys, entries) || page->cut != NULL;
-  if (more && entries->len == 0 && page->cut != NULL) { /* nothing but tombstones so far: go on */
+  /* Only tombstones were found so far, so continue with the next rows. */
+  if (more && entries->len == 0 && page->cut != NULL) {
     g_free(page->after);
     page->after = g_steal_pointer(&page->cut);
     page->reach = MIN(page->reach * 4, LIST_LIMIT_MAX);
@@ -179,7 +195,8 @@ static void page_end(QfsCoordinator *c, Page *page) {
   page_free(page);
 }
 
-/* Beyond the last name of a node that has more anything may be. */
+/* Limits the page to names up to `last`. A node that has more rows after that name may have
+ * entries that no other node returned. */
 static void cut_at(Page *page, const char *last) {
   if (page->cut != NULL && strcmp(last, page->cut) >= 0)
     return;
@@ -232,7 +249,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   if (qfs_set_size(trusted) < need && page->repairing && !g_queue_is_empty(&c->repair.queue)) {
     page->repairing = FALSE;
     page->failed = 0;
-    qfs_waiters_add(&c->repair.waiters, page_again, page); /* the others do not suffice */
+    /* The other nodes are too few for a listing, so wait until the corrupt row is repaired. */
+    qfs_waiters_add(&c->repair.waiters, page_again, page);
     return;
   }
   const gboolean given_up = page->op != NULL && page->op->dead;
@@ -263,8 +281,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   qfs_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed, page);
 }
 
-/* A node has K of N names: so many rows of each node make a page, and some more, since they are not
- * spread evenly. */
+/* Returns the number of rows to read from each node for a page of `limit` entries. A node stores
+ * K of every N names, and a margin is added because names are not spread evenly. */
 static guint first_reach(const QfsCoordinator *c, guint limit) {
   const guint base = MAX(qfs_set_size(c->view.base), 1), replicas = MIN(qfs_replicas(c), base);
   return MIN(limit, limit * replicas / base + limit / 16 + 8);
@@ -299,7 +317,7 @@ void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpoi
   page_start(c, page);
 }
 
-/* ---- the request ---- */
+/* ---- The LIST request ---- */
 
 static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
                    gpointer data) {
@@ -318,7 +336,7 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboo
 
 void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, NULL);
-  op->sent = TRUE; /* nothing to unwind */
+  op->sent = TRUE; /* A listing holds nothing that a timeout would have to release. */
   qfs_wake_at(c, op->deadline_us);
   list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
             request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, listed,

@@ -1,15 +1,18 @@
-/* moved_chunks.c - chunks of values that are given another key.
+/* moved_chunks.c - flushes the chunks of a value before the value moves to another key.
  *
- * Chunks are at the holders of the key that their object was made for, which is its home; a record
- * is at those of its own key. At home whoever has a record has all its chunk rows that are not
- * settled (replicated_write.c). Elsewhere nobody need have any, and after a loss of power a record
- * could be all that is left of a value. So what a record away from home names is on stable storage
- * at a write quorum before anybody gets the record: it is synced before a record leaves, or before
- * pieces staged for a link are published where that leads (here). Later writes ask for it
- * (write_chunks.c, recovery.c).
+ * Chunks are stored on the replicas of the key for which their object was created, called the
+ * home key. A record is stored on the replicas of its own key. Under the home key, a node that
+ * has a record also has all of the record's chunk rows that are not yet durable
+ * (replicated_write.c). Under another key, the record's replicas may have none of the chunks, so
+ * a power failure could leave the record without its data.
  *
- * An intent goes to the holders of all its keys. So it takes each of its records away from home,
- * also one that keeps its key.
+ * The chunks of a record outside its home key must therefore be on stable storage on a write
+ * quorum before any node receives the record. This file flushes them before a record leaves its
+ * home key, and before chunks that were staged for a hard link are published under the linked
+ * file's key. Later writes request a flush themselves (write_chunks.c, recovery/scan.c).
+ *
+ * An intent goes to the replicas of all of its keys. Every record in an intent therefore counts
+ * as leaving its home key, even a record whose key does not change.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"

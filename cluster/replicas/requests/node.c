@@ -1,7 +1,7 @@
-/* node.c - NODE (up, down, crash, evict) and SYNC. */
+/* node.c - serves NODE requests, which start, stop, crash or evict a node, and SYNC requests. */
 #include "cluster/replicas/coordinator_private.h"
 
-/* ---- NODE ---- */
+/* ---- NODE: starting and stopping nodes ---- */
 
 enum { BEGIN, SETTLING, STOPPING, OPENING, EVICTING };
 
@@ -26,7 +26,8 @@ static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
   }
 }
 
-/* FALSE: it was refused. */
+/* Starts the eviction of a node. Returns FALSE if the eviction was refused; the request has then
+ * been answered. */
 static gboolean begin_evicting(QfsCoordinator *c, QfsOp *op, QfsPeer *peer) {
   QfsStatus status = qfs_evict(c, peer);
   if (status != QFS_OK) {
@@ -48,12 +49,12 @@ static gboolean is_done(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer)
          c->view_stable && !c->view_dirty;
 }
 
-/* Nodes that answer and are not in sync yet. */
+/* Returns the nodes that respond but are not yet in sync. */
 static QfsNodeSet nodes_returning(const QfsCoordinator *c) {
   return (qfs_peers_in(c, PEER_KNOWN) | qfs_peers_in(c, PEER_JOINING)) & ~qfs_evicted(c);
 }
 
-/* Writes go on now, and would be refused without it. */
+/* Returns TRUE if the store accepts writes now but would refuse them without this node. */
 static gboolean is_needed(const QfsCoordinator *c, const QfsPeer *peer) {
   if (!c->serving || !c->quorum || c->blocked || peer->state != PEER_TRUSTED)
     return FALSE;
@@ -78,7 +79,8 @@ static void tell_needed(QfsCoordinator *c, const QfsPeer *peer) {
             peer->index, nodes / 2 + 1, nodes, others);
 }
 
-/* Of a node that is to go down: may it? Else *out_refused tells whether it stays. */
+/* Returns TRUE if a node that the operator wants to stop may be stopped now. Otherwise
+ * *out_refused is TRUE if the request must fail, and FALSE if it should keep waiting. */
 static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer,
                          gboolean *out_refused) {
   *out_refused = FALSE;
@@ -100,7 +102,7 @@ static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer
   return FALSE;
 }
 
-/* TRUE: the op is done and was answered. */
+/* Advances a NODE request. Returns TRUE if the request has been answered. */
 static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
   QfsRequest *request = op->request;
   if (request == NULL) {
@@ -108,7 +110,7 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
     return TRUE;
   }
   QfsPeer *peer = &c->peer[request->node];
-  if (peer->retired || peer->index > c->n_peers) { /* it has left the store */
+  if (peer->retired || peer->index > c->n_peers) { /* The node is no longer part of the store. */
     qfs_op_finish(c, op, QFS_INVALID);
     qfs_op_unref(c, op);
     return TRUE;
@@ -142,7 +144,7 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
     stop(c, peer, FALSE);
   }
   if (op->stage == OPENING && peer->state == PEER_CLOSED && !peer->stopping) {
-    if (op->tries++ > 0) { /* it was started for us and failed */
+    if (op->tries++ > 0) { /* The node was already started for this request, and failed. */
       qfs_op_finish(c, op, QFS_IO);
       qfs_op_unref(c, op);
       return TRUE;
@@ -162,7 +164,7 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
 
 void qfs_op_node(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, NULL);
-  op->sent = TRUE; /* nothing to unwind */
+  op->sent = TRUE; /* The operation holds nothing that a timeout would have to release. */
   if (request->node < 1 || request->node > c->n_peers) {
     qfs_op_finish(c, op, QFS_INVALID);
     return;
@@ -182,7 +184,8 @@ void qfs_op_node_poll(QfsCoordinator *c) {
 
 /* ---- SYNC: fsync(2) ---- */
 
-/* What was acknowledged but is not at all holders yet, as of the start. */
+/* A write that was acknowledged, but had not reached all replicas, when the SYNC messages were
+ * sent. */
 typedef struct {
   QfsNodeSet holders, acked;
 } Lagging;
@@ -192,9 +195,9 @@ typedef struct {
   guint n_hashes;
   guint64 hashes[2];
   gboolean everywhere;
-  GArray *lagging; /* Lagging */
+  GArray *lagging; /* Incomplete acknowledged writes that the sync must cover (Lagging). */
   QfsNodeSet synced, waiting;
-  guint64 epoch; /* the barriers are for the holders of this one */
+  guint64 epoch; /* Epoch whose replicas were sent the SYNC messages. */
 } Sync;
 
 static void sync_step(QfsCoordinator *c, QfsOp *op);
@@ -209,7 +212,8 @@ static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
       return FALSE;
   }
   if (sync->everywhere) {
-    /* A write quorum of any holders that a key can have within the in-sync set. */
+    /* Every possible replica set within the in-sync set must have a write quorum of flushed
+     * nodes. */
     guint holders = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
     guint missing = qfs_set_size(c->view.in_sync & ~sync->synced);
     return missing + quorum <= holders;
@@ -231,7 +235,7 @@ static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   if (sync->waiting != 0)
     return;
   if (sync->op->request != NULL)
-    qfs_op_park(c, sync->op); /* not enough: again, until the deadline */
+    qfs_op_park(c, sync->op); /* Too few nodes have flushed. Retry until the deadline. */
   qfs_op_unref(c, sync->op);
   g_array_unref(sync->lagging);
   g_free(sync);
@@ -247,8 +251,9 @@ static gboolean concerns(const Sync *sync, const QfsReplicatedWrite *write) {
   return FALSE;
 }
 
-/* A barrier at a holder covers what it had applied before: for writes that are acknowledged and not
- * complete only those holders count that had acknowledged before the barrier was sent. */
+/* Records the acknowledged writes that have not reached all replicas. A SYNC message flushes
+ * only the writes that the node has already applied. For these writes, a replica therefore
+ * counts only if it had acknowledged the write before the SYNC was sent. */
 static void note_lagging(QfsCoordinator *c, Sync *sync) {
   sync->lagging = g_array_new(FALSE, FALSE, sizeof(Lagging));
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
@@ -283,7 +288,8 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   note_lagging(c, sync);
   sync->op = qfs_op_ref(op);
   sync->epoch = c->view.epoch;
-  /* a majority is to know that there is something */
+  /* A majority of all nodes must durably record that the store is no longer idle, so ask them
+   * all. */
   if (c->rest.awake && !qfs_rest_has_ended(c, TRUE))
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
@@ -311,7 +317,8 @@ static void sync_step(QfsCoordinator *c, QfsOp *op) {
     return;
   const char *key = op->request->key;
   if (c->blocked && (key == NULL || qfs_is_blocked(c, qfs_key_hash(key))))
-    qfs_op_finish(c, op, QFS_NO_QUORUM); /* what was acknowledged may be at nodes that are away */
+    /* Acknowledged writes may exist only on unavailable nodes. */
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
   else if (key == NULL)
     sync_send(c, op, NULL);
   else

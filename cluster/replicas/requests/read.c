@@ -1,4 +1,5 @@
-/* read.c - READ and SEEK: the bytes and holes of one version of a value. */
+/* read.c - serves READ and SEEK, which return the bytes and locate the holes of one version of a
+ * value. */
 #include "cluster/replicas/coordinator_private.h"
 #include "storage/broken.h"
 
@@ -18,8 +19,9 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
 
 static void read_step(QfsCoordinator *c, QfsOp *op);
 
-/* There is no row where there is one of a newer write: a hole, and the row may be of a write that
- * was never finished; or the value was changed in place since, and its former row trimmed. */
+/* Decides whether a read is still valid after it met a chunk row of a newer write. If that write
+ * never finished, the apparent hole is real. If the value has since been changed in place, the
+ * version's own row may have been discarded, and the read fails with QFS_STALE. */
 static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
   QfsOp *op = data;
   QfsRequest *request = op->request;
@@ -38,8 +40,9 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   qfs_op_unref(c, op);
 }
 
-/* `met_newer`: a row of a newer write may have replaced one of this version. The rows of a past version stay as
- * long as its moment does. */
+/* Answers a READ or SEEK, or fails it with QFS_STALE if the version's rows may be gone.
+ * `met_newer` means that a row of a newer write may have replaced one of this version. The rows
+ * of a historical version stay for as long as its snapshot exists. */
 static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   QfsRequest *request = op->request;
   if (request->moment == 0 && met_newer) {
@@ -52,7 +55,8 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   qfs_op_finish(c, op, is_kept ? QFS_OK : QFS_STALE);
 }
 
-/* A discard takes the version's rows, and leaves older ones that a moment needs. */
+/* Returns TRUE if the read may have returned rows that are too old. A discard removes an
+ * overwritten version's rows, but leaves older rows that a snapshot needs. */
 static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
                                     const QfsRecord *record) {
   const QfsObject *object = qfs_object_find(c, record->object);
@@ -79,13 +83,14 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   qfs_op_unref(c, op);
 }
 
-/* Who may be asked for the version's chunks now. 0: parked or answered. */
+/* Returns the nodes that can serve the version's chunks now. If there are none, the operation
+ * has been parked or has failed with QFS_NO_QUORUM. */
 static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   QfsNodeSet mute = qfs_peers_mute(c);
   QfsNodeSet nodes =
       qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
   if (nodes == 0 && ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_is_held_up(c)))
-    qfs_op_park(c, op); /* the chunks are on their way */
+    qfs_op_park(c, op); /* Wait for the chunks to reach a readable node. */
   else if (nodes == 0)
     qfs_op_finish(c, op, QFS_NO_QUORUM);
   return nodes;
@@ -108,7 +113,7 @@ static void read_step(QfsCoordinator *c, QfsOp *op) {
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, read_step);
   QfsRecord *record = request->record;
-  op->sent = TRUE; /* a read has nothing to unwind */
+  op->sent = TRUE; /* A read holds nothing that a timeout would have to release. */
   guint64 size = record->attr.size;
   request->offset = MIN(request->offset, size);
   request->length = MIN(request->length, size - request->offset);
@@ -123,18 +128,21 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
 
 /* ---- SEEK ---- */
 
-/* Bytes are told from holes in pieces of this size, as other filesystems do. */
+/* Granularity in bytes at which SEEK distinguishes data from holes, as in other filesystems. */
 #define SEEK_GRAIN 4096
 
-/* A look at chunks from `index` on, at one or two nodes. */
+/* State of a search for data or a hole in the chunks from `index` on, using one or two nodes. */
 typedef struct {
   guint64 index;
   guint answers;
-  QfsNodeSet not_at; /* asked */
-  gboolean found;    /* at `at`, whose row has `length` bytes; else all before `at` was looked at */
+  QfsNodeSet not_at; /* Nodes that have already been asked. */
+  /* TRUE if chunk `at`, whose row has `length` bytes, is a match. Otherwise all chunks before
+   * `at` have been searched without a match. */
+  gboolean found;
   guint64 at;
   guint length;
-  /* in this look or an earlier one, a chunk without a row had one of a newer write */
+  /* At some point in this SEEK, a chunk had no row for this version but had a row of a newer
+   * write. */
   gboolean newer;
 } QfsSeek;
 
@@ -146,7 +154,8 @@ static guint64 round_up(guint64 at) {
   return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN;
 }
 
-/* There is nothing of the kind in the chunks. */
+/* Returns the offset of the next hole or data in the record's inline tail. Called when the
+ * chunks contain no match. */
 static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean hole) {
   gsize len = g_bytes_get_size(record->tail);
   guint64 end = len > 0 ? round_up(record->tail_offset + len) : record->tail_offset;
@@ -154,8 +163,8 @@ static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean ho
   return hole || at < end ? MIN(at, record->attr.size) : record->attr.size;
 }
 
-/* A chunk that was found to have bytes, or not to be full. FALSE: not what is looked for, at or
- * after the offset. */
+/* Computes the offset of the data or hole within a chunk that was found to have data, or not to
+ * be full. Returns FALSE if the chunk has no match at or after the requested offset. */
 static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
   guint64 start = seek->at * QFS_CHUNK_SIZE,
           end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
@@ -171,8 +180,8 @@ static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
   end_reading(c, op, seek_of(op)->newer);
 }
 
-/* A row may be lost at one of two holders: bytes are where either has them, a hole is where both
- * have none. */
+/* Merges a node's result into the search. One of the two replicas may have lost a row, so data
+ * exists where either has it, and a hole only where neither has data. */
 static void seek_merge(QfsOp *op, const QfsRead *read) {
   QfsSeek *seek = seek_of(op);
   gboolean hole = (op->request->flags & QFS_SEEK_HOLE) != 0;
@@ -237,7 +246,7 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
           seek_read, qfs_op_ref(op));
 }
 
-/* Looks at the chunks from `index` on. */
+/* Starts searching the chunks from `index` on. */
 static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
   const QfsRecord *record = op->request->record;
   *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
@@ -257,7 +266,7 @@ void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, seek_step);
   op->extra = g_new0(QfsSeek, 1);
   op->extra_free = g_free;
-  op->sent = TRUE; /* nothing to unwind */
+  op->sent = TRUE; /* A seek holds nothing that a timeout would have to release. */
   request->offset = MIN(request->offset, request->record->attr.size);
   qfs_wake_at(c, op->deadline_us);
   qfs_op_ref(op);

@@ -1,6 +1,9 @@
-/* requests.h - how the coordinator serves each kind of request (request.h).
+/* requests.h - the coordinator's entry points for each kind of request (request.h).
  *
- * Each function takes the request over. Its answer may come before the function returns.
+ * Each function that is given a QfsRequest takes ownership of it and answers it exactly once,
+ * possibly before the function returns. Errors are reported in the request's status.
+ *
+ * All functions run inside a coordinator event and never block.
  */
 #pragma once
 
@@ -9,38 +12,57 @@
 
 G_BEGIN_DECLS
 
+/* Serves a GET request with the newest acknowledged version of the key. */
 void qfs_op_get(QfsCoordinator *c, QfsRequest *request);
-/* The same at request->moment. `fetch` finds the version that a key had then; `op` waits for it. */
+/* Finds the version that `key` had in the snapshot that the operation `op` is reading, and
+ * passes that version to `done`. */
 typedef void (*QfsFetchThen)(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                              gpointer data);
+/* Serves a GET request from the snapshot request->moment, and uses `fetch` to find each version. */
 void qfs_op_get_then(QfsCoordinator *c, QfsRequest *request, QfsFetchThen fetch);
+/* Serves a READ request, which returns a range of bytes from one version of a value. */
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request);
+/* Serves a SEEK request, which finds the next data or the next hole in one version of a value. */
 void qfs_op_seek(QfsCoordinator *c, QfsRequest *request);
+/* Serves a LIST request, which returns one page of a directory. */
 void qfs_op_list(QfsCoordinator *c, QfsRequest *request);
+/* Stores staged chunks, which no record refers to yet. */
 void qfs_op_stage(QfsCoordinator *c, QfsRequest *request);
+/* Serves an operator's request to start, stop, crash or evict a node. */
 void qfs_op_node(QfsCoordinator *c, QfsRequest *request);
-void qfs_op_node_poll(QfsCoordinator *c); /* after peers or settling changed */
-/* WRITE, CREATE, SETATTR, REMOVE, RENAME, LINK: transaction.h. `done` is for the coordinator's own
- * requests, and NULL for those of users. */
+/* Continues the waiting requests to start, stop or evict a node. Called after a node has changed
+ * state or a sync round has ended. */
+void qfs_op_node_poll(QfsCoordinator *c);
+/* Serves a WRITE, CREATE, SETATTR, REMOVE, RENAME or LINK request as a transaction
+ * (transaction.h). `done` receives the result of an internal request, and is NULL for a user's
+ * request. */
 void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data);
+/* Serves a SYNC request: flushes the acknowledged writes of request->key, or of all keys if that
+ * is NULL, to stable storage on a write quorum. `done` is NULL for a user's request. */
 void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsOwnDone done, gpointer data);
 
-/* A read of chunks failed. TRUE: another node may be asked. FALSE: the op was answered. */
+/* Handles a failed read of chunks. Returns TRUE if the caller may try another node, or FALSE if
+ * the operation has been answered with the error. */
 gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read);
-/* Has it another key than the one that its object was made for? */
+/* Returns TRUE if the record's key differs from the key for which its chunks were created, as
+ * after a rename. The record and its chunks may then be on different nodes. */
 gboolean qfs_record_is_away(const QfsRecord *record);
 
-/* One page of a directory, in the order of names. `entries` is borrowed, NULL unless QFS_OK. */
+/* Receives one page of a directory, sorted by name. `entries` is borrowed, and is NULL unless
+ * the status is QFS_OK. */
 typedef void (*QfsListDone)(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
                             gpointer data);
-/* As QFS_REQUEST_LIST; `op` waits for the answer. */
+/* Lists up to `limit` entries of `dir` that follow the name `after`, as QFS_REQUEST_LIST does.
+ * `op` is the operation that waits for the result. */
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,
                     QfsListDone done, gpointer data);
-/* After name `after` (NULL: from the first), with data, and tombstones where keys were deleted. */
+/* Lists one page of `dir`, including the records' inline data and the tombstones of deleted
+ * keys. The page starts after the name `after`, or at the first name if that is NULL. */
 void qfs_list_whole(QfsCoordinator *c, const char *dir, const char *after, QfsListDone done,
                     gpointer data);
-/* Records of the file of this number, without tails: itself and its LINKs. `more`: nodes that might
- * have another one, or a newer version, did not answer. */
+/* Lists the records of the file with this number, without inline data: the file's own record and
+ * those of its hard links. `more` is set if nodes that might have a further record or a newer
+ * version did not reply. */
 void qfs_list_numbered(QfsCoordinator *c, guint64 number, QfsListDone done, gpointer data);
 
 G_END_DECLS

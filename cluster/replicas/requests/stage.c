@@ -1,9 +1,11 @@
-/* stage.c - QFS_WRITE_STAGE: chunks of an object that no record names yet. */
+/* stage.c - serves QFS_WRITE_STAGE, which stores chunks of an object that no record refers to
+ * yet. */
 #include "cluster/replicas/coordinator_private.h"
 
 typedef struct {
   QfsObjectId object;
-  gboolean is_new; /* the requester learns of the object by this answer only */
+  /* This request creates the object, so the requester learns its ID only from the answer. */
+  gboolean is_new;
 } Stage;
 
 static void abandon(QfsCoordinator *c, const Stage *stage) {
@@ -40,7 +42,8 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
     return;
   if (c->config.size_max != 0 &&
       request->offset - request->staged_holes + len > c->config.size_max) {
-    qfs_op_finish(c, op, QFS_NO_SPACE); /* it can never be published */
+    /* The value exceeds the store's size limit and could never be published. */
+    qfs_op_finish(c, op, QFS_NO_SPACE);
   } else if (len == 0) {
     request->object = object;
     qfs_op_finish(c, op, QFS_OK);

@@ -1,7 +1,9 @@
-/* transaction.c - answers the questions of a rule (kv.h), and carries out its decision.
+/* transaction.c - supplies the data that a rule (kv.h) asks for, and carries out the rule's
+ * decision.
  *
- * What the rule has read stays true because it is locked: keys by key_state.h, directories by the
- * claims of directories.h. An answer that is in memory comes at once, so most rules run once.
+ * The data that a rule has read stays valid because it is locked: keys by the locks in
+ * key_state.h, and directories by the claims in directories.h. A rule that has to wait for data
+ * is run again from the start. Data in memory is returned at once, so most rules run only once.
  */
 #include "cluster/replicas/requests/transaction.h"
 
@@ -15,7 +17,7 @@ static gboolean stop(QfsTransaction *t) {
   return FALSE;
 }
 
-/* The end of a read for the rule, perhaps while the rule is still asking. */
+/* Finishes a read that the rule asked for, and runs the rule again unless it is still executing. */
 static void read_ended(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   const QfsTransaction *t = op->extra;
   if (status != QFS_OK)
@@ -25,9 +27,10 @@ static void read_ended(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   qfs_op_unref(c, op);
 }
 
-/* ---- keys ---- */
+/* ---- Keys ---- */
 
-/* In the order of locking: the store's own keys after the names that lead to them. */
+/* Defines the order in which keys are locked. Internal keys, which start with a slash, come
+ * after the file names that refer to them. */
 static gboolean comes_after(const char *key, const char *other) {
   const gboolean own = key[0] == '/', other_own = other[0] == '/';
   return own != other_own ? own : strcmp(key, other) > 0;
@@ -68,9 +71,11 @@ QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i) {
   return qfs_key_find(t->c, t->txn.writes[i].record->key);
 }
 
-/* ---- directories ---- */
+/* ---- Directories ---- */
 
-enum { IS_EMPTY = -1 }; /* a question beside those of QfsHold */
+/* The query whether a directory is empty. The other kinds of directory query are the values of
+ * QfsHold. */
+enum { IS_EMPTY = -1 };
 
 typedef struct {
   int question;
@@ -85,7 +90,8 @@ static void answer_free(gpointer data) {
   g_free(data);
 }
 
-/* What an earlier run was told at this point, if it asked the same; else a blank answer. */
+/* Returns the result that an earlier run of the rule received at this point, if that run made
+ * the same query. Otherwise returns a new, empty result. */
 static Answer *next_answer(QfsTransaction *t, int question, guint64 number) {
   if (t->answers == NULL)
     t->answers = g_ptr_array_new_with_free_func(answer_free);
@@ -152,7 +158,7 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
   return answer->is_known || stop(t);
 }
 
-/* ---- timestamps and numbers ---- */
+/* ---- Timestamps and file numbers ---- */
 
 static gboolean wait_for_ceiling(QfsTransaction *t) {
   qfs_ceiling_raise(t->c);
@@ -173,7 +179,7 @@ static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
 
 static gboolean ask_number(QfsTxn *txn, guint64 *out) {
   QfsTransaction *t = (QfsTransaction *)txn;
-  if (t->number == 0) /* one for all runs: numbers are to stay small */
+  if (t->number == 0) /* All runs of the rule share one file number, to keep numbers small. */
     t->number = qfs_next_number(t->c);
   *out = t->number;
   return *out != 0 || wait_for_ceiling(t);
@@ -184,9 +190,11 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
   return env->wall_ms(env) * 1000000;
 }
 
-/* ---- the decision ---- */
+/* ---- Carrying out the decision ---- */
 
-/* T3. FALSE: the op waits. */
+/* Returns TRUE if all versions that the rule has read are acknowledged; otherwise the operation
+ * waits for that. A rule may be shown a version that is still in flight, and a decision without
+ * change events is valid only once that version is acknowledged. */
 static gboolean has_read_acknowledged(const QfsTransaction *t) {
   if (t->txn.confirms ? BROKEN(superseded_before_acknowledged)
                       : t->txn.n_writes == 0 && BROKEN(refusal_not_awaited))
@@ -197,7 +205,8 @@ static gboolean has_read_acknowledged(const QfsTransaction *t) {
   return TRUE;
 }
 
-/* A past version is an acknowledged one: one that is on its way may still be refused. */
+/* Returns TRUE if the transaction replaces a version that a snapshot needs. That version must be
+ * acknowledged before it is stored as history, because a version in flight may still be refused. */
 static gboolean keeps_past(const QfsTransaction *t) {
   for (guint i = 0; i < t->txn.n_writes; i++)
     if (qfs_past_needs(t->c, t->txn.writes[i].base))
@@ -241,7 +250,7 @@ void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
   qfs_op_unref(c, op);
 }
 
-/* ---- life ---- */
+/* ---- Creating and freeing a transaction ---- */
 
 static void end_claims(QfsCoordinator *c, QfsOp *op) {
   qfs_claims_end(c, &((QfsTransaction *)op->extra)->claims);

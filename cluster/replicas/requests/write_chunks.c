@@ -1,14 +1,14 @@
-/* write_chunks.c - the chunks of a long value go to their holders before its record does.
+/* write_chunks.c - sends the chunks of a large value to their replicas before the record.
  *
- *   read the chunks that are overwritten in part -> send all -> on a quorum: commit the record
+ * A write reads the chunks that it overwrites in part, sends all new chunks, and commits the
+ * record once the chunks are on a write quorum. The record is the commit point: a chunk belongs
+ * to no version until a record's spans include its write number. If the request allows it, a
+ * partly changed chunk is neither read nor sent in full; a patch with only the changed bytes is
+ * sent instead (see record.h).
  *
- * The record is the commit point: a chunk is nobody's until a record has its number among its
- * spans. Where the request allows it, a chunk that changes in part is neither read nor sent: a
- * patch is (record.h R5).
- *
- * A single patch does not wait for its quorum: the record follows it at once, so that a node takes
- * both in one turn. No node takes the record without the patch (message.h, patch_seq). So a quorum of
- * the record is one of the patch.
+ * For a write with a single patch, the record is sent right after the patch without waiting for
+ * a quorum, so that a node can apply both in one batch. No node accepts the record without the
+ * patch (patch_seq in message.h), so a quorum for the record implies a quorum for the patch.
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
@@ -21,17 +21,19 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint64 number = t->chunks.number = qfs_next_write(c);
   g_autoptr(GBytes) former = g_steal_pointer(&record->spans);
   const guint64 newest = qfs_spans_newest(former);
-  if (txn->plan == NULL) { /* staged chunks have the number 0 */
+  if (txn->plan == NULL) { /* Staged chunks have write number 0, so the span starts there. */
     record->spans = qfs_spans_new(0, number);
   } else if (qfs_object_is_none(record->object) || newest >= number) {
-    if (newest >= number) /* no store gives such numbers: somebody wrote to the nodes' files */
+    /* The store never issues such a write number, so the nodes' files were modified externally. */
+    if (newest >= number)
       qfs_plan_relayout(txn->plan, base);
     record->object = (QfsObjectId){qfs_key_hash(record->key), ++c->chunks.next_object};
     record->spans = qfs_spans_new(number, number);
   } else {
-    /* Between the base's newest rows and these there may be rows of an unfinished write. */
+    /* An unfinished write may have left rows between the previous version's newest rows and the
+     * new rows. The spans must not include those. */
     const guint64 proven = BROKEN(spans_merged_unproven) ? G_MAXUINT64 : c->chunk_gc.proven;
-    g_autoptr(GBytes) merged = /* fewer spans would make a join the lesser version */
+    g_autoptr(GBytes) merged = /* Merging spans would make a compaction's record rank as older. */
         qfs_spans_merge(former, qfs_is_join(txn->request) ? 0 : proven);
     const gboolean has_no_gap =
         BROKEN(span_extended_over_gap) || qfs_object_may_extend(c, record->object, newest);
@@ -58,7 +60,7 @@ void qfs_chunks_retire(QfsTransaction *t) {
     if (g_array_index(planned, QfsPlanChunk, i).had_base &&
         (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || BROKEN(patch_retires_chunk)))
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsPlanChunk, i).index));
-  /* Rows up to the newest moment may be those of a past version. */
+  /* Keep the rows written up to the newest snapshot, because a historical version may use them. */
   const guint64 from = t->moment != 0 && !BROKEN(past_chunks_trimmed) ? t->moment + 1 : 0;
   if (newer->len > 0)
     qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
@@ -70,9 +72,10 @@ void qfs_chunks_close(QfsTransaction *t) {
   g_clear_pointer(&t->chunks.rows, g_ptr_array_unref);
 }
 
-/* ---- sending ---- */
+/* ---- Sending chunks ---- */
 
-/* Some chunks found no space anywhere. No record will have the others. */
+/* Abandons a write after some of its chunks were refused for lack of disk space. All of its
+ * chunks are queued as garbage, because no record will refer to them. */
 static void give_up(QfsTransaction *t) {
   const GPtrArray *rows = t->chunks.rows;
   const QfsObjectId object = t->txn.writes[0].record->object;
@@ -117,7 +120,8 @@ static void message_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   message_ended(c, data);
 }
 
-/* The message has the rows; later steps need their names. */
+/* Replaces the sent rows by copies without data. The message owns the original rows, and later
+ * steps need only their names. */
 static void keep_names(GPtrArray *rows, guint from, guint end) {
   for (guint i = from; i < end; i++) {
     rows->pdata[i] = g_memdup2(rows->pdata[i], sizeof(QfsChunk));
@@ -125,7 +129,8 @@ static void keep_names(GPtrArray *rows, guint from, guint end) {
   }
 }
 
-/* Like its record, the patch is not taken back: it waits for space. */
+/* Sends a single patch immediately followed by its record. Neither can be refused for lack of
+ * disk space; both wait until there is space. */
 static void send_patch_and_record(QfsTransaction *t, gboolean durable) {
   GPtrArray *patch = qfs_chunks_new();
   g_ptr_array_add(patch, t->chunks.rows->pdata[0]);
@@ -160,7 +165,8 @@ static void send_chunks(QfsTransaction *t) {
   }
 }
 
-/* FALSE: parked or answered. */
+/* Returns TRUE if the chunks fit within the size limit and on the disks. Otherwise the operation
+ * has been parked or has failed with QFS_NO_SPACE. */
 static gboolean has_space(QfsTransaction *t) {
   const GPtrArray *rows = t->chunks.rows;
   gsize payload = 0;
@@ -170,7 +176,7 @@ static gboolean has_space(QfsTransaction *t) {
          qfs_space_for(t->c, t->op, t->txn.writes[0].record->object.placement, payload);
 }
 
-/* ---- making ---- */
+/* ---- Building chunks ---- */
 
 static void make_chunks(QfsCoordinator *c, QfsOp *op);
 
@@ -178,7 +184,8 @@ static const QfsPlanChunk *next_planned(const QfsTransaction *t) {
   return &g_array_index(t->txn.plan->chunks, QfsPlanChunk, t->chunks.rows->len);
 }
 
-/* May the next chunk, which has so many bytes, be a patch? A new object has nothing to patch. */
+/* Returns TRUE if the next chunk, whose stored row has `stored` bytes, may be written as a
+ * patch. A new object has no rows to patch. */
 static gboolean may_patch(const QfsTransaction *t, gsize stored) {
   const QfsTxnWrite *write = &t->txn.writes[0];
   return t->chunks.may_patch && qfs_plan_is_patch(next_planned(t), stored) &&
@@ -207,7 +214,9 @@ static void add_chunk(QfsTransaction *t, GBytes *base) {
   g_ptr_array_add(t->chunks.rows, chunk);
 }
 
-/* The value must not come to look as if it had no hole: a patch would be stored where no row is. */
+/* Adds the next chunk without having read its old row. If that row was needed to count the
+ * holes, the count is marked as unknown. A value must never wrongly appear to have no holes, or
+ * a later patch could be stored where no row exists. */
 static void add_chunk_unread(QfsTransaction *t) {
   if (qfs_plan_wants_row(t->txn.plan, next_planned(t)) && !BROKEN(uncounted_holes_forgotten))
     t->txn.plan->is_uncounted = TRUE;
@@ -220,7 +229,8 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if (read->status == QFS_OK) {
     qfs_op_goes_on(c, op);
     add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
-  } else if (!next_planned(t)->need_base) { /* only its length was wanted */
+    /* Only the old row's length was needed, so the write can go on. */
+  } else if (!next_planned(t)->need_base) {
     add_chunk_unread(t);
   } else if (!op->dead) {
     qfs_op_may_read_again(c, op, t->txn.writes[0].base->object, read);
@@ -237,7 +247,9 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     return;
   if (base != qfs_transaction_key(t, 0)->newest && !BROKEN(refused_built_on) &&
       !BROKEN(append_at_old_end)) {
-    qfs_chunks_close(t); /* full disks refused the base meanwhile */
+    /* The version that this write builds on has been refused for lack of disk space. Run the
+     * rule again. */
+    qfs_chunks_close(t);
     qfs_transaction_run(c, op);
     return;
   }

@@ -1,4 +1,4 @@
-/* awake_clock.c - see awake_clock.h. */
+/* awake_clock.c - implements the monotonic clock that skips pauses of the whole process. */
 #include "cluster/replicas/runtime/awake_clock.h"
 
 gint64 qfs_awake_clock_read(QfsAwakeClock *clock, gint64 monotonic_us) {

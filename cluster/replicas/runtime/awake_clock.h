@@ -1,12 +1,15 @@
-/* awake_clock.h - monotonic time less the time in which the process stood still.
+/* awake_clock.h - a monotonic clock that excludes the time during which the process was paused.
  *
- * Stopped by a signal, on a virtual machine that was paused, or starved, the coordinator and its
- * nodes stop together. On the monotonic clock all nodes would seem silent for so long, and be given
- * up as soon as the process goes on, before any of them could answer. So that time does not count:
- * whoever reads this clock while it `beats` has promised to do so every QFS_AWAKE_BEAT_US, and of a
- * longer gap QFS_AWAKE_GAP_MAX_US count.
+ * When the process is stopped by a signal, runs on a paused virtual machine or is starved of
+ * CPU, the coordinator and its nodes stop together. By the monotonic clock, all nodes would
+ * appear to have been silent and would be suspected as soon as the process resumes, before any
+ * could answer.
  *
- * Threading: one thread at a time.
+ * This clock leaves such pauses out. While `beats` is set, the owner must read the clock every
+ * QFS_AWAKE_BEAT_US, and a gap between two readings counts for at most QFS_AWAKE_GAP_MAX_US. The
+ * clock never goes backwards.
+ *
+ * Threading: one thread at a time. Nothing blocks or fails.
  */
 #pragma once
 
@@ -18,12 +21,15 @@ G_BEGIN_DECLS
 #define QFS_AWAKE_GAP_MAX_US (250 * 1000)
 
 typedef struct {
-  gboolean beats; /* set by the owner; else gaps are somebody's sleep */
-  gint64 seen_us; /* monotonic time when it was read last */
+  /* Set by the owner while it reads the clock regularly. If FALSE, long gaps are ordinary sleep
+   * and count in full. */
+  gboolean beats;
+  gint64 seen_us; /* Monotonic time of the last reading. */
   gint64 left_out_us;
-} QfsAwakeClock; /* starts zeroed */
+} QfsAwakeClock; /* Initialize with zeros. */
 
-/* `monotonic_us`: never less than at the call before. Microseconds; never goes back. */
+/* Returns the clock's time in microseconds, given the current monotonic time. monotonic_us must
+ * not be less than in the previous call. */
 gint64 qfs_awake_clock_read(QfsAwakeClock *clock, gint64 monotonic_us);
 
 G_END_DECLS

@@ -1,5 +1,5 @@
-/* delay_line.c - see delay_line.h. Safe across threads: everything below `lock` is guarded by it.
- */
+/* delay_line.c - implements the queue of delayed items. `lock` guards all fields that follow it
+ * in QfsDelayLine. */
 #include "cluster/replicas/runtime/delay_line.h"
 
 #include <pthread.h>
@@ -16,8 +16,8 @@ struct QfsDelayLine {
   GDestroyNotify drop;
   pthread_mutex_t lock;
   pthread_cond_t changed;
-  GThread *thread;  /* NULL: not started */
-  GSequence *items; /* Late, by time */
+  GThread *thread;  /* The delivery thread, or NULL if it has not started. */
+  GSequence *items; /* Pending items (Late), sorted by delivery time. */
   guint64 next_order;
   gboolean stopped;
 };
@@ -100,7 +100,7 @@ void qfs_delay_line_stop(QfsDelayLine *line) {
   pthread_cond_signal(&line->changed);
   if (thread != NULL)
     g_thread_join(thread);
-  /* Stopped: nothing is added any more. */
+  /* No lock is needed here, because nothing is added to a stopped queue. */
   g_sequence_foreach(line->items, drop_late, line);
   g_sequence_remove_range(g_sequence_get_begin_iter(line->items),
                           g_sequence_get_end_iter(line->items));

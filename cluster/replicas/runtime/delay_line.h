@@ -1,14 +1,15 @@
-/* delay_line.h - things that arrive later: a queue by time, and the thread that empties it.
+/* delay_line.h - a queue that delivers each item at a given time, on its own thread.
  *
- * Owns: the items on their way; the thread, which starts with the first item. Leaves to others:
- * what arrives, and why it is late (env_thread.c).
+ * env_thread.c uses the queue to simulate slow links. The queue owns the pending items, and its
+ * thread starts with the first item.
  *
- * Invariants
- *  Y1. Items arrive in the order of their times, and in the order of pushing when those are equal;
- * each exactly once, by the thread of the line and with no lock held, unless the line stops first:
- * then it is dropped.
+ * Invariant:
+ * - Y1. Items are delivered in the order of their times, and items with equal times in the order
+ *   in which they were pushed. The queue's thread delivers each item exactly once, with no lock
+ *   held. An item that is still pending when the queue stops is dropped.
  *
- * Threading: push by any thread, also with other locks held; new, stop and free by the owner.
+ * Threading: any thread may push, even while it holds other locks. Only the owner may create,
+ * stop and free the queue. No function fails.
  */
 #pragma once
 
@@ -17,13 +18,16 @@
 G_BEGIN_DECLS
 
 typedef struct QfsDelayLine QfsDelayLine;
-typedef void (*QfsDelayArrive)(gpointer owner, gpointer item); /* takes the item over */
+/* Receives an item that is due, and takes ownership of it. */
+typedef void (*QfsDelayArrive)(gpointer owner, gpointer item);
 
+/* Creates a queue that passes due items to `arrive` and frees undelivered items with `drop`. */
 QfsDelayLine *qfs_delay_line_new(QfsDelayArrive arrive, gpointer owner, GDestroyNotify drop);
-void qfs_delay_line_push(QfsDelayLine *line, gint64 at_us, gpointer item); /* monotonic time */
-/* Blocks until the item that is arriving has; the others are dropped, and all later ones at once.
- */
+/* Queues `item` for delivery at the monotonic time at_us. Takes ownership of the item. */
+void qfs_delay_line_push(QfsDelayLine *line, gint64 at_us, gpointer item);
+/* Waits for a delivery in progress to finish and drops all pending items. Items pushed later are
+ * dropped at once. */
 void qfs_delay_line_stop(QfsDelayLine *line);
-void qfs_delay_line_free(QfsDelayLine *line); /* stops it; accepts NULL */
+void qfs_delay_line_free(QfsDelayLine *line); /* Stops and frees the queue. Accepts NULL. */
 
 G_END_DECLS

@@ -1,26 +1,35 @@
-/* effects.c - see effects.h. Safe across threads; fields say what guards them. */
+/* effects.c - implements the per-thread queues of effects, and the watcher thread that takes
+ * over the work of threads blocked on a disk. Each shared field names the lock that guards it. */
 #include "cluster/replicas/runtime/effects.h"
 
 #include "storage/files/exiting_process.h"
 
 #include <pthread.h>
 
-/* So many looks without a visit, and the watcher sleeps until the next one. */
+/* After this many checks without any disk access, the watcher thread sleeps until the next
+ * access. */
 #define QUIET_LOOKS_MAX 20
 
 struct QfsEffects {
   pthread_mutex_t lock;
-  GArray *queue;                   /* lock */
-  guint next;                      /* lock: those before were taken */
-  QfsNodeSet owed[QFS_OWED_KINDS]; /* lock */
-  gpointer owner;                  /* lock: of these */
-  QfsEffectsWatch *watch;          /* registry: of whom it visits */
-  guint visits; /* atomic: goes up when a visit begins and when it ends: odd during one */
-  guint seen;   /* the watcher's: `visits` at its last look */
-  guint node;   /* atomic: whose disk the visit is to; constant during one */
+  GArray *queue; /* Queue of QfsEffect. Guarded by `lock`. */
+  guint next;    /* Index of the next effect to run. Guarded by `lock`. */
+  /* Nodes that this thread has yet to wake, for each QfsOwed. Guarded by `lock`. */
+  QfsNodeSet owed[QFS_OWED_KINDS];
+  gpointer owner; /* The environment to which the nodes to be woken belong. Guarded by `lock`. */
+  /* The watcher responsible for this thread's latest disk access. Accessed atomically. */
+  QfsEffectsWatch *watch;
+  /* Atomic counter that is incremented when a disk access starts and when it ends, so it is odd
+   * during one. */
+  guint visits;
+  guint seen; /* Value of `visits` at the watcher's last check. Only the watcher thread uses it. */
+  /* The node whose disk the thread is accessing. Atomic, and constant during one access. */
+  guint node;
   pthread_t thread;
-  char name[16]; /* lock: of the thread, while is_named */
-  gint is_named; /* atomic, written under the lock: for the disk that it is at */
+  char name[16]; /* The thread's original name, saved while is_named is set. Guarded by `lock`. */
+  /* TRUE while the thread is renamed after the node whose disk blocks it. Atomic, and written
+   * under `lock`. */
+  gint is_named;
 };
 
 struct QfsEffectsWatch {
@@ -30,12 +39,14 @@ struct QfsEffectsWatch {
   GThread *thread;
   pthread_mutex_t lock;
   pthread_cond_t called;
-  gint sleeps;   /* atomic, written under the lock: until somebody visits */
-  gboolean quit; /* lock */
+  /* TRUE if the watcher sleeps until the next disk access. Atomic, and written under `lock`. */
+  gint sleeps;
+  gboolean quit; /* Guarded by `lock`. */
 };
 
-static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER; /* before that of a QfsEffects */
-static GPtrArray *registry;                                       /* registry_lock: QfsEffects */
+/* Lock order: take registry_lock before the lock of any QfsEffects. */
+static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
+static GPtrArray *registry; /* The QfsEffects of all threads. Guarded by registry_lock. */
 static gint visitors;
 
 static void effects_free(gpointer data) {
@@ -81,7 +92,8 @@ gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out) {
   if (mine->next == mine->queue->len) {
     g_array_set_size(mine->queue, 0);
     mine->next = 0;
-  } else if (mine->next >= 256) { /* a chain that never ends must not grow the queue */
+    /* Compact the queue, so that an endless chain of effects does not make it grow. */
+  } else if (mine->next >= 256) {
     g_array_remove_range(mine->queue, 0, mine->next);
     mine->next = 0;
   }
@@ -106,10 +118,10 @@ guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind) {
   return owed != 0 ? (guint)__builtin_ctzll(owed) + 1 : 0;
 }
 
-/* ---- visits ---- */
+/* ---- Disk accesses by request threads ---- */
 
-/* The visit is counted before the watcher's sleep is looked at, and it looks at visits when it has
- * said that it sleeps. */
+/* Wakes the watcher if it sleeps. No wakeup is lost, because the caller counts its disk access
+ * before it reads `sleeps`, and the watcher checks the counters after it sets `sleeps`. */
 static void call_watcher(QfsEffectsWatch *watch) {
   if (!g_atomic_int_get(&watch->sleeps))
     return;
@@ -119,15 +131,16 @@ static void call_watcher(QfsEffectsWatch *watch) {
   pthread_cond_signal(&watch->called);
 }
 
-/* The lock is held. */
+/* Restores the thread's original name. The caller holds effects->lock. */
 static void take_name_back(QfsEffects *effects) {
   if (g_atomic_int_get(&effects->is_named))
     pthread_setname_np(effects->thread, effects->name);
   g_atomic_int_set(&effects->is_named, FALSE);
 }
 
-/* F3. The thread may return meanwhile: it looks at is_named when it has counted that, and here the
- *     count is looked at last. */
+/* Renames a blocked thread after the node whose disk it waits for. The thread may return
+ * concurrently. It increments `visits` before it reads is_named, and this function reads
+ * `visits` last, so one of the two restores the name. */
 static void name_for_disk(QfsEffects *effects, guint visits) {
   char name[sizeof effects->name];
   if (g_atomic_int_get(&effects->is_named))
@@ -165,9 +178,10 @@ void qfs_effects_return(QfsEffects *mine) {
   pthread_mutex_unlock(&mine->lock);
 }
 
-/* ---- the watcher ---- */
+/* ---- The watcher thread ---- */
 
-/* What the thread has to do becomes the watcher's; *out_owed: nodes to be woken. */
+/* Moves the pending effects of a blocked thread to the watcher's queue `mine`. Adds the nodes
+ * that the thread had yet to wake to *out_owed. */
 static void take_over(QfsEffects *from, gpointer owner, QfsEffects *mine, QfsNodeSet *out_owed) {
   pthread_mutex_lock(&from->lock);
   for (; from->next < from->queue->len; from->next++)
@@ -181,7 +195,8 @@ static void take_over(QfsEffects *from, gpointer owner, QfsEffects *mine, QfsNod
   pthread_mutex_unlock(&from->lock);
 }
 
-/* TRUE: somebody has begun or ended a visit since the last look, or is at one. */
+/* Checks all threads and takes over the work of those that are blocked on a disk. Returns TRUE
+ * if a thread is accessing a disk or has done so since the last check. */
 static gboolean look(QfsEffectsWatch *watch) {
   QfsEffects *mine = qfs_effects_mine();
   QfsNodeSet owed = 0;
@@ -206,7 +221,7 @@ static gboolean look(QfsEffectsWatch *watch) {
   return busy;
 }
 
-/* FALSE: quit. */
+/* Sleeps until the next check. Returns FALSE if the watcher must exit. */
 static gboolean pause_watcher(QfsEffectsWatch *watch, gboolean quiet) {
   struct timespec until;
   clock_gettime(CLOCK_MONOTONIC, &until);

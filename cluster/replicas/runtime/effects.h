@@ -1,23 +1,26 @@
-/* effects.h - what a thread has still to do after events of the coordinator, and who does it while
- * that thread is held up.
+/* effects.h - per-thread queues of the coordinator's effects, and their handover when a thread
+ * blocks.
  *
- * A thread that serves requests may do the work of nodes: their files are then its own matter, and
- * a disk may keep it for as long as it likes. What else it was to do must not wait for that.
+ * A thread that serves requests may do the work of a node itself. It then accesses that node's
+ * disk (a "visit"), which can block it indefinitely. Its other pending work must not wait for
+ * that disk.
  *
- * Owns: of each thread the effects that it is yet to run, and the nodes that it is yet to wake; how
- * many threads may be at disks that are not theirs; finding those that do not come back. Leaves to
- * others: what an effect is (env_thread.c).
+ * For each thread, this module holds the effects that it has yet to run and the nodes that it
+ * has yet to wake. It limits the number of threads that access the nodes' disks, and a watcher
+ * thread detects those that are blocked. env_thread.c defines what the effects mean.
  *
- * Invariants
- *  F1. At most QFS_VISITS_MAX threads are at disks by qfs_effects_visit, whatever hangs: the others
- *      serve.
- *  F2. What a thread has to do is taken over by the owner's watcher when it has been at a disk for
- *      QFS_HELD_UP_US, twice that at most.
- *  F3. The name of a thread that was at a disk for so long tells whose (storage/files/exiting_process.h).
- *  F4. Each effect is run once, and of one thread in the order in which they were pushed.
+ * Invariants:
+ * - F1. At most QFS_VISITS_MAX threads are between qfs_effects_visit and qfs_effects_return, so
+ *   the others keep serving requests even if disks hang.
+ * - F2. The watcher takes over a thread's pending work after one disk access has lasted between
+ *   QFS_HELD_UP_US and twice that.
+ * - F3. Such a thread is renamed after the node whose disk blocks it
+ *   (storage/files/exiting_process.h).
+ * - F4. Each effect runs once, and the effects of one thread run in the order in which they were
+ *   pushed.
  *
- * Threading: the functions of a QfsEffects belong to its thread, except where they say otherwise.
- * They take one lock for a few instructions.
+ * Threading: only its own thread may pass a QfsEffects to these functions, which hold a lock
+ * only briefly. No function reports errors.
  */
 #pragma once
 
@@ -37,26 +40,36 @@ typedef struct {
 typedef struct QfsEffects QfsEffects;
 typedef struct QfsEffectsWatch QfsEffectsWatch;
 
-QfsEffects *qfs_effects_mine(void); /* of the calling thread; made when it is first asked for */
+/* Returns the calling thread's queue of effects. It is created on first use and freed when the
+ * thread exits. */
+QfsEffects *qfs_effects_mine(void);
+/* Appends a copy of `effect` to the calling thread's queue. */
 void qfs_effects_push(QfsEffects *mine, const QfsEffect *effect);
-gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out); /* the oldest; FALSE: there is none */
+/* Moves the oldest effect to *out. Returns FALSE if the queue is empty. */
+gboolean qfs_effects_pop(QfsEffects *mine, QfsEffect *out);
 
-/* Nodes of one owner that sleep until this thread wakes them: when its effects were run, or when it
- * is asked to. */
+/* When a thread must wake a node that it has left asleep: after it has run its effects (LATER),
+ * or when it releases its batch of requests (BATCHED). */
 typedef enum { QFS_OWED_LATER, QFS_OWED_BATCHED, QFS_OWED_KINDS } QfsOwed;
+/* Records that the calling thread must wake `node` later. All pending nodes of a thread must
+ * have the same `owner`. */
 void qfs_effects_owe(QfsEffects *mine, QfsOwed kind, gpointer owner, guint node);
-guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind); /* the next of them; 0: there is none */
+/* Removes and returns the next node that the thread has yet to wake, or 0 if there is none. */
+guint qfs_effects_pay(QfsEffects *mine, QfsOwed kind);
 
-/* TRUE: the thread may go to the disk of `node`, and calls qfs_effects_return afterwards. FALSE:
- * enough threads are there. */
+/* Asks for permission to access the disk of `node`. If the result is TRUE, the thread must call
+ * qfs_effects_return afterwards. Returns FALSE if too many threads are already accessing disks. */
 gboolean qfs_effects_visit(QfsEffects *mine, QfsEffectsWatch *watch, guint node);
+/* Ends the disk access that qfs_effects_visit permitted. */
 void qfs_effects_return(QfsEffects *mine);
 
-/* A thread that looks after those who visit disks of `owner`: it calls `wake` for nodes that they
- * were to wake, then `run`, with their effects pushed to its own. */
+/* Starts a watcher thread for the disks of `owner`. When another thread blocks on one of them,
+ * the watcher moves that thread's effects to its own queue, calls `wake` for each node that the
+ * thread had yet to wake, and then calls `run`. */
 QfsEffectsWatch *qfs_effects_watch_new(gpointer owner, void (*wake)(gpointer owner, guint node),
                                        void (*run)(gpointer owner));
-void qfs_effects_watch_stop(QfsEffectsWatch *watch); /* blocks for what it runs */
-void qfs_effects_watch_free(QfsEffectsWatch *watch); /* after stop; accepts NULL */
+/* Stops the watcher thread. Blocks until it has finished the effects that it is running. */
+void qfs_effects_watch_stop(QfsEffectsWatch *watch);
+void qfs_effects_watch_free(QfsEffectsWatch *watch); /* Frees a stopped watcher. Accepts NULL. */
 
 G_END_DECLS

@@ -1,25 +1,28 @@
-/* engine_embedded.c - the embedded engine: a store's directory (store.h) and the coordinator with
- * its nodes on threads (env_thread.h), behind QfsEngineOps. Safe across threads except open and
- * close. */
+/* engine_embedded.c - implements QfsEngineOps for the embedded engine.
+ *
+ * The engine combines a store's directory (store.h) with a coordinator and its node threads
+ * (env_thread.h). All operations except open and close are thread-safe.
+ */
 #include "cluster/engine.h"
 
 #include "cluster/replicas/runtime/env_thread.h"
 #include "cluster/replicas/runtime/store.h"
 
-/* How long an open waits for nodes that neither serve nor fail. */
+/* Maximum time that opening a store waits for nodes that neither respond nor fail. */
 #define OPEN_TIMEOUT_MS 30000
-/* For nodes that must catch up before anything is served. If that takes longer, `status` shows
- * it. */
+/* Maximum time that opening a store waits for nodes that must catch up before requests can be
+ * served. If they take longer, `quorumfs status` shows that. */
 #define CATCH_UP_TIMEOUT_MS 10000
 #define TOMBSTONE_GC_PERIOD_S 60
-/* Versions kept in memory as bases of further writes. */
+/* Size of the cache of versions that later writes are likely to build on. */
 #define RECORD_CACHE_BYTES (8u << 20)
 
 typedef struct {
-  QfsEngine engine; /* first */
+  QfsEngine engine; /* Must be the first member. */
   QfsStore *store;
   QfsEnvThread *threads;
-  guint nodes; /* wanted; engine.config.nodes counts those that are to go, too */
+  /* Requested number of nodes. engine.config.nodes also counts the nodes that are being removed. */
+  guint nodes;
 } Embedded;
 
 static void embedded_submit(QfsEngine *engine, QfsRequest *request) {
@@ -91,7 +94,8 @@ static guint64 embedded_number(QfsEngine *engine) {
   return qfs_env_thread_number(((Embedded *)engine)->threads);
 }
 
-/* Also of a half-built engine. The files are closed before the lock is given back. */
+/* Frees the engine, which may be only partly constructed. The nodes' files are closed before the
+ * store's lock is released. */
 static void embedded_free(Embedded *self) {
   qfs_env_thread_free(self->threads);
   qfs_store_close(self->store);
@@ -102,7 +106,8 @@ static void embedded_free(Embedded *self) {
 }
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(Embedded, embedded_free)
 
-/* A store that does not serve can't settle anything either. */
+/* Returns TRUE if shutdown has nothing more to wait for. A store that is stuck in its start
+ * cannot make any write durable. */
 static gboolean nothing_is_left(const QfsCoordinator *coordinator) {
   return qfs_coordinator_is_quiet(coordinator) || qfs_coordinator_is_stuck(coordinator);
 }
@@ -147,7 +152,7 @@ static gboolean start_is_over(const QfsCoordinator *coordinator) {
          qfs_coordinator_failure(coordinator) != NULL;
 }
 
-/* What the nodes that failed have to say, in one line. */
+/* Returns the failure reasons of all failed nodes as one newly allocated line. */
 static char *node_reasons(Embedded *self, gboolean *out_failed) {
   QfsEngineStatus *status = embedded_status(&self->engine);
   GString *line = g_string_new(NULL);
@@ -162,18 +167,21 @@ static char *node_reasons(Embedded *self, gboolean *out_failed) {
   return g_string_free(line, FALSE);
 }
 
-/* store.conf names the nodes to come, so that they may be started. */
+/* Requests the configured numbers of nodes and replicas. store.conf must already list any new
+ * nodes, so that they may be started. */
 static gboolean resize(Embedded *self) {
   qfs_env_thread_resize(self->threads, self->nodes, self->engine.config.replicas);
   return TRUE;
 }
 
-/* Nodes above N are gone. Called without locks, once per request to resize. */
+/* Updates store.conf after a resize has removed the surplus nodes. Called once per resize
+ * request, with no lock held. */
 static void resized(gpointer data) {
   Embedded *self = data;
   g_autoptr(GError) error = NULL;
   if (!qfs_store_resized(self->store, &error))
-    g_warning("%s", error->message); /* they are looked for once more at the next start */
+    /* The next start then looks for the removed nodes once more. */
+    g_warning("%s", error->message);
 }
 
 static void scrubbed(gpointer data) {
@@ -184,7 +192,8 @@ static void lost(QfsNodeSet nodes, gpointer data) {
   qfs_store_note_loss(((Embedded *)data)->store, nodes);
 }
 
-/* An old store opens with whatever nodes it has; a new one must come up. */
+/* Waits for the store to start. An existing store opens with whichever nodes are available. A
+ * new store, or one that is being resized, fails to open unless it can serve. */
 static gboolean wait_for_start(Embedded *self, GError **error) {
   qfs_env_thread_wait(self->threads, start_is_over, OPEN_TIMEOUT_MS);
   const char *dir = qfs_store_dir(self->store);

@@ -1,4 +1,5 @@
-/* env_thread.c - see env_thread.h. Safe across threads; fields say what guards them. */
+/* env_thread.c - implements QfsEnv with real threads and clocks. Each shared field names the
+ * lock that guards it. */
 #include "cluster/replicas/runtime/env_thread.h"
 
 #include "cluster/change_feed.h"
@@ -12,19 +13,21 @@
 #include <string.h>
 #include <sys/random.h>
 
-/* Of the nodes that an event wakes: one more would make the request wait that these complete. */
+/* Maximum number of nodes whose work a request thread does itself before it answers. Two nodes
+ * complete the usual write quorum, and a third would only add latency. */
 #define HELPED_MAX 2
-/* The timer looks at the clock now and then when the coordinator wants to be called within this
- * time. */
+/* If the coordinator's next tick is due within this time, the timer thread reads the clock
+ * regularly in order to detect pauses of the process. */
 #define BEATS_WITHIN_US (10 * G_USEC_PER_SEC)
-/* Whoever looks into a replica is a thread that serves requests, too, and waits no longer until he
- * may (V5). */
+/* Maximum time that a thread waits for permission to inspect a replica. The wait is short,
+ * because the thread also serves requests. */
 #define INSPECT_PATIENCE_US (100 * 1000)
 
 struct QfsEnvThread {
-  QfsEnv env; /* first: effects lead back here */
+  QfsEnv env; /* Must be the first member, so that a QfsEnv pointer can be cast to this struct. */
   guint nodes;
-  QfsNodeThread *node[QFS_NODES_MAX]; /* node i-1; constant between run and free */
+  /* Element i-1 is the thread of node i. Constant until the environment is freed. */
+  QfsNodeThread *node[QFS_NODES_MAX];
   QfsEngineWatch watch;
   gpointer watch_data;
   QfsChangeFeed *changes;
@@ -37,52 +40,69 @@ struct QfsEnvThread {
   GThread *timer;
 
   pthread_mutex_t monitor;
-  QfsCoordinator *coordinator; /* monitor */
-  gboolean entered;            /* monitor: inside an event (V1) */
-  GRand *rand;                 /* monitor */
-  QfsNodeSet wakes;            /* monitor: nodes to be woken after this event */
-  guint helped;                /* monitor: nodes whose work this event leaves to its thread */
+  QfsCoordinator *coordinator; /* Guarded by `monitor`. */
+  gboolean entered;            /* TRUE during an event of the coordinator. Guarded by `monitor`. */
+  GRand *rand;                 /* Guarded by `monitor`. */
+  QfsNodeSet wakes;            /* Nodes to wake after the current event. Guarded by `monitor`. */
+  /* Number of sleeping nodes that the current event has given inline work. Guarded by `monitor`. */
+  guint helped;
   pthread_cond_t timer_wake;
-  gboolean timer_early;   /* monitor: the timer sleeps too long */
-  gint64 timer_until_us;  /* monitor: it sleeps until then, by `clock` */
-  QfsAwakeClock clock;    /* monitor: the coordinator's */
-  gint64 event_us;        /* monitor: what it showed in this event; 0: nobody looked */
-  gint64 wake_us;         /* monitor: wish of the coordinator; G_MAXINT64: none */
-  gboolean quit;          /* monitor */
-  pthread_cond_t changed; /* an event happened; signalled when somebody waits */
-  guint waiters;          /* monitor */
-  gint inside;            /* atomic: events and effects under way in any thread */
+  /* TRUE if the timer thread must be woken because a tick is now due earlier. Guarded by
+   * `monitor`. */
+  gboolean timer_early;
+  /* Time on `clock` until which the timer thread sleeps. Guarded by `monitor`. */
+  gint64 timer_until_us;
+  QfsAwakeClock clock; /* The coordinator's clock. Guarded by `monitor`. */
+  /* The time of the current event, or 0 if the clock has not been read in it. Guarded by
+   * `monitor`. */
+  gint64 event_us;
+  /* Time of the tick that the coordinator has requested, or G_MAXINT64. Guarded by `monitor`. */
+  gint64 wake_us;
+  gboolean quit; /* Guarded by `monitor`. */
+  /* Broadcast after each event while a thread waits in qfs_env_thread_wait. */
+  pthread_cond_t changed;
+  guint waiters; /* Number of threads in qfs_env_thread_wait. Guarded by `monitor`. */
+  gint inside;   /* Atomic count of the events and effects in progress in all threads. */
 
-  guint64 validity; /* atomic, written under the monitor: the coordinator's after the last event */
-  gint faulty;      /* atomic: links are to be looked at, or what was delayed is still on its way */
+  /* Result of qfs_coordinator_validity after the last event. Atomic, and written under
+   * `monitor`. */
+  guint64 validity;
+  /* Atomic flag that is TRUE while link faults are injected or delayed messages are still in
+   * transit. */
+  gint faulty;
   QfsDelayLine *late;
-  QfsEffectsWatch *visits; /* V5 */
-  QfsNodeSet held_up;      /* the owner's: nodes whose disks kept their threads at the end */
+  /* Takes over the effects of request threads that are blocked on a node's disk. */
+  QfsEffectsWatch *visits;
+  /* Nodes whose threads were still blocked on their disks at shutdown. Only the owner uses this
+   * field. */
+  QfsNodeSet held_up;
   pthread_mutex_t links_lock;
-  QfsLinks links; /* links_lock */
-  GRand *chance;  /* links_lock */
-  gint64 last_us[2]
-                [QFS_NODES_MAX]; /* links_lock: by QfsLinkWay: latest arrival; links keep order */
+  QfsLinks links; /* The injected link faults. Guarded by links_lock. */
+  GRand *chance;  /* Random source for message loss. Guarded by links_lock. */
+  /* Latest scheduled arrival time for each direction (QfsLinkWay) and node, which keeps each
+   * link in order. Guarded by links_lock. */
+  gint64 last_us[2][QFS_NODES_MAX];
 };
 
-/* Effects run where they were caused (V2). */
+/* ---- Effects, which run in the thread that caused them ---- */
 
 typedef enum {
-  EFFECT_HELP,     /* what: QfsNodeThread */
-  EFFECT_READ,     /* QfsRead */
-  EFFECT_COMPLETE, /* QfsRequest */
-  EFFECT_REPLY,    /* QfsMessage: a heartbeat's */
-  EFFECT_WATCH,    /* key */
+  EFFECT_HELP,     /* `what` is the QfsNodeThread whose work is to run inline. */
+  EFFECT_READ,     /* `what` is the QfsRead to execute. */
+  EFFECT_COMPLETE, /* `what` is the QfsRequest to complete. */
+  EFFECT_REPLY,    /* `what` is the QfsMessage that answers a heartbeat. */
+  EFFECT_WATCH,    /* `what` is the key that changed. */
   EFFECT_CHANGED,
-  EFFECT_LOG, /* line */
+  EFFECT_LOG, /* `what` is the line to log. */
   EFFECT_RESIZED,
   EFFECT_SCRUBBED,
-  EFFECT_LOST /* QfsNodeSet */
+  EFFECT_LOST /* `what` points to the QfsNodeSet of evicted nodes. */
 } EffectKind;
 
-/* Of the calling thread. */
+/* TRUE while the calling thread is running its queued effects. */
 static __thread gboolean draining;
-static __thread QfsInline runs_inline; /* it does the work of nodes, too */
+/* Whether, and how, the calling thread does the work of sleeping nodes itself. */
+static __thread QfsInline runs_inline;
 
 static void emit(QfsEnvThread *self, EffectKind kind, gpointer what, GLogLevelFlags level) {
   g_assert(self->entered);
@@ -91,7 +111,7 @@ static void emit(QfsEnvThread *self, EffectKind kind, gpointer what, GLogLevelFl
   qfs_effects_push(qfs_effects_mine(), &effect);
 }
 
-/* Entering and leaving the monitor. */
+/* ---- Taking and releasing the coordinator's lock ---- */
 
 static void lock_coordinator(QfsEnvThread *self) {
   pthread_mutex_lock(&self->monitor);
@@ -99,7 +119,8 @@ static void lock_coordinator(QfsEnvThread *self) {
   self->event_us = 0;
 }
 
-/* Threads are woken after the release, so that they do not run into the lock at once. */
+/* Releases the coordinator's lock and only then wakes other threads, so that they do not
+ * immediately block on it. */
 static void unlock_and_wake(QfsEnvThread *self) {
   QfsNodeSet wakes = self->wakes;
   const gboolean timer_early = self->timer_early;
@@ -121,14 +142,15 @@ static void unlock_and_wake(QfsEnvThread *self) {
     pthread_cond_broadcast(&self->changed);
 }
 
-/* Links with faults. */
+/* ---- Injected link faults ---- */
 
 typedef enum { HOP_REQUEST, HOP_REPLY, HOP_READ, HOP_ANSWER } HopKind;
 
 typedef struct {
   HopKind kind;
   guint node;
-  gpointer what; /* REQUEST, REPLY: QfsMessage; READ, ANSWER: QfsRead */
+  /* A QfsMessage for HOP_REQUEST and HOP_REPLY, or a QfsRead for HOP_READ and HOP_ANSWER. */
+  gpointer what;
 } Hop;
 
 static void hop_drop(gpointer data) {
@@ -140,7 +162,8 @@ static void hop_drop(gpointer data) {
   g_free(hop);
 }
 
-/* links_lock is held. */
+/* Returns TRUE if no fault is injected and no delayed message is in transit. The caller holds
+ * links_lock. */
 static gboolean links_are_idle(const QfsEnvThread *self, gint64 now_us) {
   for (guint i = 0; i < self->nodes; i++)
     if (self->last_us[0][i] > now_us || self->last_us[1][i] > now_us)
@@ -170,7 +193,8 @@ static void take_detour(QfsEnvThread *self, const Hop *hop, gboolean *out_taken)
   *out_taken = lost || late;
 }
 
-/* TRUE: it was taken over, to be lost or to arrive later. */
+/* Applies the injected link faults to a message or read. Returns TRUE, and takes ownership of
+ * `what`, if it is lost or delayed. */
 static gboolean detour(QfsEnvThread *self, HopKind kind, guint node, gpointer what) {
   if (G_LIKELY(!__atomic_load_n(&self->faulty, __ATOMIC_RELAXED)))
     return FALSE;
@@ -179,7 +203,7 @@ static gboolean detour(QfsEnvThread *self, HopKind kind, guint node, gpointer wh
   return taken;
 }
 
-/* From the node, whose link it has not passed yet. */
+/* Passes a node's reply through the injected link faults and then to the coordinator. */
 static void receive(QfsEnvThread *self, QfsMessage *reply) {
   if (detour(self, HOP_REPLY, reply->node, reply))
     return;
@@ -200,7 +224,8 @@ static void read_answered(QfsEnvThread *self, QfsRead *read) {
   unlock_and_wake(self);
 }
 
-/* V5. */
+/* Executes a direct read in the calling thread if that thread may access the node's disk.
+ * Otherwise hands the read to the node's read thread. */
 static void read_at_node(QfsEnvThread *self, QfsRead *read) {
   QfsNodeThread *node = self->node[read->node - 1];
   QfsEffects *mine = qfs_effects_mine();
@@ -214,7 +239,8 @@ static void read_at_node(QfsEnvThread *self, QfsRead *read) {
     read_answered(self, read);
 }
 
-/* V5. */
+/* Does a sleeping node's work in the calling thread, or wakes the node if too many threads are
+ * already accessing disks. */
 static void help(QfsEnvThread *self, QfsNodeThread *node) {
   QfsEffects *mine = qfs_effects_mine();
   if (!qfs_effects_visit(mine, self->visits, qfs_node_thread_number(node))) {
@@ -234,7 +260,8 @@ static void run_effect(const QfsEffect *effect) {
   QfsEnvThread *self = effect->owner;
   switch ((EffectKind)effect->kind) {
   case EFFECT_HELP:
-    if (runs_inline == QFS_INLINE_NOTHING) /* taken over */
+    /* The watcher thread has taken this effect over and must not access the disk. */
+    if (runs_inline == QFS_INLINE_NOTHING)
       qfs_node_thread_wake(effect->what);
     else
       help(self, effect->what);
@@ -282,7 +309,8 @@ static void run_queue(void) {
   }
 }
 
-/* Runs what this thread caused, until nothing is left. Inside another drain: that one does it. */
+/* Runs the calling thread's queued effects until none is left. A nested call returns at once and
+ * leaves the work to the outer call. */
 static void drain(QfsEnvThread *self) {
   guint node = 0;
   if (draining)
@@ -300,21 +328,23 @@ static void drain(QfsEnvThread *self) {
   draining = FALSE;
 }
 
-/* Every event is: enter; if the coordinator is there, call it; leave. */
+/* Begins an event by taking the coordinator's lock. Returns the coordinator, or NULL if it is
+ * not running. The caller must call leave() in both cases. */
 static QfsCoordinator *enter(QfsEnvThread *self) {
   g_atomic_int_inc(&self->inside);
   lock_coordinator(self);
   return self->coordinator;
 }
 
-/* The last line is the last touch of `self`: stop frees it as soon as nobody is inside. */
+/* Ends an event and runs its effects. The final decrement must be the last access to `self`,
+ * which may be freed as soon as the count reaches zero. */
 static void leave(QfsEnvThread *self) {
   unlock_and_wake(self);
   drain(self);
   g_atomic_int_add(&self->inside, -1);
 }
 
-/* The coordinator's effects; the monitor is held. */
+/* ---- Functions of QfsEnv, called with the coordinator's lock held ---- */
 
 static gint64 env_now_us(QfsEnv *env) {
   QfsEnvThread *self = (QfsEnvThread *)env;
@@ -335,8 +365,9 @@ static guint64 env_random(QfsEnv *env) {
   return (guint64)g_rand_int(self->rand) << 32 | g_rand_int(self->rand);
 }
 
-/* V3, V4. As many nodes as a write needs, one after another by this thread; the others when the
- * request was answered. */
+/* Arranges for a sleeping node to process its queue. An inline thread serves the first
+ * HELPED_MAX nodes itself, and attends to the others after it has answered the request. A
+ * batching thread defers all nodes until it releases its batch. */
 static void note_wake(QfsEnvThread *self, guint node, gboolean sleeps) {
   if (!sleeps)
     return;
@@ -433,7 +464,7 @@ static void env_wake_at(QfsEnv *env, gint64 at_us) {
   self->timer_early |= self->wake_us < self->timer_until_us;
 }
 
-/* Events from the nodes' threads. */
+/* ---- Events from the nodes' threads ---- */
 
 static void node_receive(gpointer owner, GPtrArray *replies) {
   QfsEnvThread *self = owner;
@@ -465,7 +496,7 @@ static void node_gone(gpointer owner, guint node, guint64 incarnation, const cha
   leave(self);
 }
 
-/* By the thread of the node's reads. */
+/* Delivers a finished direct read to the coordinator. Runs on the node's read thread. */
 static void node_read_done(gpointer owner, QfsRead *read) {
   QfsEnvThread *self = owner;
   g_atomic_int_inc(&self->inside);
@@ -475,7 +506,7 @@ static void node_read_done(gpointer owner, QfsRead *read) {
   g_atomic_int_add(&self->inside, -1);
 }
 
-/* What was delayed arrives; the delay line's thread. */
+/* Delivers a delayed message or read. Runs on the thread of the delay line. */
 static void hop_arrives(gpointer owner, gpointer item) {
   QfsEnvThread *self = owner;
   g_autofree Hop *hop = item;
@@ -509,14 +540,14 @@ static void hop_arrives(gpointer owner, gpointer item) {
   g_atomic_int_add(&self->inside, -1);
 }
 
-/* Time. */
+/* ---- The timer thread ---- */
 
 static struct timespec monotonic(gint64 at_us) {
   return (struct timespec){.tv_sec = at_us / G_USEC_PER_SEC,
                            .tv_nsec = at_us % G_USEC_PER_SEC * 1000};
 }
 
-/* Waits on `cond` with the monitor held, until `until_us` at the latest. */
+/* Waits on `cond` until the monotonic time until_us at the latest. The caller holds `monitor`. */
 static void wait_until(QfsEnvThread *self, pthread_cond_t *cond, gint64 until_us) {
   const struct timespec until = monotonic(MAX(until_us, 0));
   if (until_us == G_MAXINT64)
@@ -525,7 +556,7 @@ static void wait_until(QfsEnvThread *self, pthread_cond_t *cond, gint64 until_us
     pthread_cond_timedwait(cond, &self->monitor, &until);
 }
 
-/* Until the coordinator wants to be called, or until the clock is to be read again. */
+/* Sleeps until the coordinator's next tick is due or the clock must be read again. */
 static void sleep_from(QfsEnvThread *self, gint64 now_us) {
   self->clock.beats = self->wake_us - now_us <= BEATS_WITHIN_US;
   self->timer_until_us =
@@ -557,7 +588,7 @@ static gpointer run_timer(gpointer data) {
   return NULL;
 }
 
-/* Life. */
+/* ---- Starting and stopping ---- */
 
 static void init_condition(pthread_cond_t *cond) {
   pthread_condattr_t attr;
@@ -586,8 +617,9 @@ QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
                                  QfsEngineWatch watch, gpointer watch_data) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX);
   QfsEnvThread *self = g_new0(QfsEnvThread, 1);
-  qfs_replica_error_quark(); /* made by whoever asks first, without a lock: before there are threads
-                              */
+  /* The error quark is initialized on first use without a lock, so initialize it before any
+   * thread starts. */
+  qfs_replica_error_quark();
   self->env = (QfsEnv){.now_us = env_now_us,
                        .wall_ms = env_wall_ms,
                        .random = env_random,
@@ -668,8 +700,9 @@ gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_held_up) {
   for (guint i = 0; i < self->nodes; i++)
     if (!qfs_node_thread_join(self->node[i], until_us))
       self->held_up |= QFS_NODE_BIT(i + 1);
-  /* A thread may still be on its way out of an event whose request another one completed. The
-   * counter is its last touch, so there is nothing it could signal. */
+  /* A thread may still be leaving an event whose request another thread has completed. Poll for
+   * that, because decrementing the counter is the thread's last access, after which it cannot
+   * signal. */
   while (g_atomic_int_get(&self->inside) > 0 && self->held_up == 0)
     g_usleep(50);
   enter(self);
@@ -686,7 +719,8 @@ void qfs_env_thread_free(QfsEnvThread *self) {
     return;
   if (!self->quit)
     qfs_env_thread_stop(self, &held_up);
-  if (self->held_up != 0) /* threads that come back from their disks will use it */
+  /* Threads that are blocked on a disk will use this memory when they resume. */
+  if (self->held_up != 0)
     return;
   for (guint i = 0; i < self->nodes; i++)
     qfs_node_thread_free(self->node[i]);
@@ -702,12 +736,13 @@ void qfs_env_thread_free(QfsEnvThread *self) {
   g_free(self);
 }
 
-/* Events and questions from users. */
+/* ---- Requests and queries from the engine ---- */
 
 void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
   if (!draining)
     runs_inline = request->run_inline;
-  /* Not under the monitor: a MiB takes as long as ten short puts do there. */
+  /* Hash the data outside the coordinator's lock, because hashing 1 MiB takes as long as ten
+   * small writes hold that lock. */
   if (request->type == QFS_REQUEST_WRITE && request->data != NULL &&
       !(request->flags & QFS_WRITE_STAGE))
     request->data_digest =
@@ -801,7 +836,7 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
   return status;
 }
 
-/* On links with faults a GET might not get through. */
+/* While link faults are injected, a GET might fail, so cached records must not be used. */
 guint64 qfs_env_thread_validity(QfsEnvThread *self) {
   if (__atomic_load_n(&self->faulty, __ATOMIC_SEQ_CST))
     return 0;

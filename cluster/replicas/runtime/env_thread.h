@@ -1,44 +1,46 @@
-/* env_thread.h - the product's environment: runs one coordinator and its nodes on threads.
+/* env_thread.h - the daemon's implementation of QfsEnv, which runs one coordinator and its nodes
+ * on threads.
  *
- * Owns: the lock around the coordinator (the monitor), the timer, one node_thread.h per node, and
- * when effects run. Leaves to others: what events mean (coordinator.h), the store's directory
- * (store.h).
+ * This module owns the coordinator's lock (the monitor), the timer thread and one QfsNodeThread
+ * per node, and decides when effects run.
  *
- * How an event runs: the monitor is taken, the coordinator is called, the monitor is released; then
- * the same thread, holding no lock, does what the coordinator asked for: it wakes nodes, reads
- * (entering again with each answer), completes requests. So a hot get is served by its caller
- * alone, and a put by the thread that completes its quorum: a node's, or its own (V3). An event
- * caused from inside `done` leaves its effects to the loop that is already running in that thread:
- * no recursion.
+ * To deliver an event, a thread takes the monitor, calls the coordinator and releases the
+ * monitor. Holding no lock, the same thread then runs the effects that the coordinator
+ * requested. It wakes nodes, executes direct reads (each result is another event) and completes
+ * requests. A get on the fast path is therefore served by its caller alone. A put is completed
+ * by the thread that completes its write quorum, which is a node's thread or the caller. An
+ * event caused by a request's `done` callback leaves its effects to the loop already running in
+ * that thread, so there is no recursion.
  *
- * Injected faults (link_faults.h): each message and each direct read passes `detour` on its way
- * there and on its way back, where it is lost or delayed; while there are no faults that costs one
- * relaxed load.
+ * Each message and direct read passes through detour() in both directions, where injected faults
+ * (link_faults.h) can lose or delay it. Without faults, this costs one relaxed atomic load. The
+ * coordinator's clock (awake_clock.h) stops while the whole process is paused.
  *
- * The coordinator's time is awake_clock.h: while the whole process stands still it stands still,
- * too.
+ * The lock order is the monitor, then the links' lock, then the lock of a node's queue or of the
+ * delay line. Nothing blocks while any of them is held.
  *
- * Lock order: monitor, then the links' lock, then a node's queue or the delay line's. Nothing
- * blocks under any.
+ * Invariants:
+ * - V1. The coordinator is accessed, and calls the environment, only under the monitor.
+ * - V2. Effects run in the thread that caused them, in the order in which they were emitted.
+ * - V3. An inline thread (QfsRequest.run_inline) does the short work of up to two sleeping nodes
+ *   itself while the effects of its request continue, because a handover to another thread and
+ *   back costs more than the work. After answering the completed requests, it wakes the other
+ *   nodes or, with QFS_INLINE_ALL, does their work too. On two processors, waking a third thread
+ *   earlier would delay the requester.
+ * - V4. A node that a batching thread (QFS_INLINE_BATCH) left asleep stays asleep until that
+ *   thread calls qfs_env_thread_release. That call does the node's short work for all requests
+ *   at once, or wakes the node.
+ * - V5. Apart from a node's own threads, only inline threads access its disk, and only a few at
+ *   a time. If a disk blocks one, its other work is taken over (effects.h). All other direct
+ *   reads run on the node's read thread. A hanging disk therefore blocks its node and at most
+ *   two request threads, but never the timer or another node.
  *
- * Invariants
- *  V1. The coordinator is touched only under the monitor, and calls the environment only there.
- *  V2. Effects run in the thread that caused them, in the order in which they were emitted.
- *  V3. An inline thread (QfsRequest.run_inline) does the short work of up to two sleeping nodes
- *      itself, for as long as what its request caused goes on: handing work to another thread and
- *      back costs more than the work. The other nodes' turn is after that, when what is completed
- *      was answered: they are woken, or, with QFS_INLINE_ALL, the thread does their work as well.
- *      On two processors a third thread would be in the way of who asked.
- *  V4. A node that a batching thread (QFS_INLINE_BATCH) left asleep sleeps until that thread's
- *      release, which does its short work like an inline thread, for all requests at once, or wakes
- *      it.
- *  V5. Only inline threads go to nodes' disks, few at a time, and what else they were to do is
- *      taken over when a disk keeps them (effects.h). A direct read for anybody else, or one too
- *      many, is done by a thread of its node. So a disk that hangs keeps its node, and two of those
- *      who serve requests at most; never the timer or another node.
+ * Threading: only the owner may call new, run, stop and free. Any thread may call the other
+ * functions. A `done` callback must not call stop or wait for another request of the same
+ * thread.
  *
- * Threading: any thread may call anything, except new, run, stop and free, which belong to the
- * owner. `done` must not wait for another request of the same thread, nor call stop.
+ * Errors: a request reports its outcome in its status, and qfs_env_thread_failure reports a
+ * failed start.
  */
 #pragma once
 
@@ -50,59 +52,84 @@ G_BEGIN_DECLS
 
 typedef struct QfsEnvThread QfsEnvThread;
 
-/* `dirs`: one directory for each of `nodes` nodes; copied. `watch` (may be NULL) is called without
- * locks. */
+/* Creates the environment and its node threads. `dirs` has one directory for each of the `nodes`
+ * nodes and is copied. `watch` may be NULL and is called with no lock held. */
 QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
                                  QfsEngineWatch watch, gpointer watch_data);
-void qfs_env_thread_free(QfsEnvThread *self); /* stops it first if need be; accepts NULL */
+/* Stops the environment if necessary and frees it. Accepts NULL. */
+void qfs_env_thread_free(QfsEnvThread *self);
 
-/* Before run: faults may be injected, so that links may lose messages. */
+/* Allows link faults to be injected, which makes the coordinator resend unanswered requests.
+ * Call before qfs_env_thread_run. */
 void qfs_env_thread_allow_faults(QfsEnvThread *self);
+/* Copies the table of injected link faults to *out. */
 void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinks *out);
-/* `edit` may change the table; called once, under the links' lock. Only where faults are allowed.
- */
+/* Calls `edit` once, under the links' lock, to change the table of link faults. Requires
+ * qfs_env_thread_allow_faults. */
 void qfs_env_thread_edit_links(QfsEnvThread *self, QfsLinksEdit edit, gpointer user_data);
 
-/* Makes a coordinator from `config` (its `watch` and `changed` are replaced; `resized`, `scrubbed`
- * and `lost` are called without locks) and starts it and its nodes. `store_conf`: see
- * qfs_node_thread_set_store. Once. */
+/* Creates a coordinator from `config` and starts it and its nodes. Call only once. The `watch`
+ * and `changed` callbacks of `config` are ignored, and the others are called with no lock held.
+ * store_conf is the text of store.conf to copy into each node's directory, or NULL. */
 void qfs_env_thread_run(QfsEnvThread *self, const QfsCoordinatorConfig *config,
                         const char *store_conf);
 
+/* Submits `request`. Its `done` callback is called exactly once, from any thread and possibly
+ * before this function returns. */
 void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request);
-void qfs_env_thread_release(QfsEnvThread *self); /* QfsEngineOps.release */
+/* Lets the nodes process the requests that the calling thread submitted with QFS_INLINE_BATCH,
+ * in this thread if possible. */
+void qfs_env_thread_release(QfsEnvThread *self);
+/* The next three functions call qfs_coordinator_pin, qfs_coordinator_unpin and
+ * qfs_coordinator_discard under the coordinator's lock. */
 void qfs_env_thread_pin(QfsEnvThread *self, QfsObjectId object);
 void qfs_env_thread_unpin(QfsEnvThread *self, QfsObjectId object);
 void qfs_env_thread_discard(QfsEnvThread *self, QfsObjectId object);
-void qfs_env_thread_shutdown(QfsEnvThread *self); /* qfs_coordinator_shutdown */
-/* qfs_coordinator_resize, at most to the number of nodes that this was made with. */
+/* Starts a clean shutdown with qfs_coordinator_shutdown and does not wait for it. */
+void qfs_env_thread_shutdown(QfsEnvThread *self);
+/* Starts a resize with qfs_coordinator_resize. `nodes` must not exceed the number given to
+ * qfs_env_thread_new. */
 void qfs_env_thread_resize(QfsEnvThread *self, guint nodes, guint replicas);
 
-/* QfsEngineOps.watch. Any time after new. */
+/* Sets the callback that receives every acknowledged change (QfsEngineOps.watch). May be called
+ * at any time. */
 void qfs_env_thread_watch(QfsEnvThread *self, QfsChangeFunc func, gpointer user_data);
 
-/* QfsEngineOps.inspect. */
+/* Calls `inspect` in this thread with a read connection to the replica of `node`. May block on
+ * the disk. Returns QFS_OK, QFS_IO with a newly allocated *out_reason, or QFS_NO_QUORUM if the
+ * node is closed or too many threads are blocked on disks. */
 QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc inspect,
                                  gpointer user_data, char **out_reason);
 
-/* Questions. */
-guint64 qfs_env_thread_validity(QfsEnvThread *self);                    /* QfsEngineOps.validity */
-guint64 qfs_env_thread_number(QfsEnvThread *self);                      /* QfsEngineOps.number */
-QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key); /* QfsEngineOps.holders */
+/* ---- Queries ---- */
+/* Returns the token for validating cached records (QfsEngineOps.validity), without taking a
+ * lock. */
+guint64 qfs_env_thread_validity(QfsEnvThread *self);
+/* Returns a file number that was never issued before, or 0 if none is available now. */
+guint64 qfs_env_thread_number(QfsEnvThread *self);
+/* Returns the usual replicas of `key` together with the nodes that currently stand in for them. */
+QfsNodeSet qfs_env_thread_holders(QfsEnvThread *self, const char *key);
+/* Fills in `out` with qfs_coordinator_status. Leaves it unchanged if the coordinator is not
+ * running. */
 void qfs_env_thread_status(QfsEnvThread *self, QfsEngineStatus *out);
-/* where its replica is; newly allocated */
+/* Returns the directory of the node's replica as a newly allocated string. */
 char *qfs_env_thread_node_dir(QfsEnvThread *self, guint node);
-char *qfs_env_thread_failure(QfsEnvThread *self); /* qfs_coordinator_failure, newly allocated */
+/* Returns the reason why the start failed as a newly allocated string, or NULL. */
+char *qfs_env_thread_failure(QfsEnvThread *self);
 typedef gboolean (*QfsCoordinatorTest)(const QfsCoordinator *coordinator);
-/* Waits until `test` holds, at most `timeout_ms`; returns what it gave last. */
+/* Blocks until `test` returns TRUE or timeout_ms has passed, and returns the last result of
+ * `test`. */
 gboolean qfs_env_thread_wait(QfsEnvThread *self, QfsCoordinatorTest test, guint timeout_ms);
 
 #define QFS_STOP_PATIENCE_US (10 * G_USEC_PER_SEC)
-/* Ends and joins all threads, closes all files, frees the coordinator; requests that are still open
- * end with QFS_UNKNOWN. Later requests end with QFS_NO_QUORUM. Blocks for the batches under way,
- * but no longer than QFS_STOP_PATIENCE_US: FALSE: the disks of `out_held_up` did not answer. Their
- * threads end when these do, with the process at the latest; until then their replicas stay locked,
- * and qfs_env_thread_free frees nothing. */
+/* Joins all threads, closes all files and frees the coordinator. Pending requests end with
+ * QFS_UNKNOWN, and later ones with QFS_NO_QUORUM. Waits at most QFS_STOP_PATIENCE_US for the
+ * batches in progress.
+ *
+ * Returns FALSE if the disks of some nodes did not respond in time, and stores those nodes in
+ * *out_held_up. Their threads end when the disks respond or the process exits. Their replicas
+ * stay locked until then, and qfs_env_thread_free frees nothing.
+ */
 gboolean qfs_env_thread_stop(QfsEnvThread *self, QfsNodeSet *out_held_up);
 
 G_END_DECLS

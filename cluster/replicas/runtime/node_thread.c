@@ -1,5 +1,10 @@
-/* node_thread.c - see node_thread.h. The queue is safe across threads, the rest belongs to the
- * thread that serves (T4): the node's own while it is awake, else at most one inline thread. */
+/* node_thread.c - implements a node's thread and message queue, and opens and closes its
+ * replica.
+ *
+ * The queue is thread-safe. All other state belongs to the thread that currently serves the
+ * node. That is the node's own thread while it is awake, and otherwise at most one inline
+ * thread.
+ */
 #include "cluster/replicas/runtime/node_thread.h"
 
 #include "cluster/replicas/runtime/read_thread.h"
@@ -12,14 +17,16 @@
 #include <pthread.h>
 #include <string.h>
 
-/* Messages of one transaction: bounds what a rollback repeats and how long a reply is held back. */
+/* Maximum number of messages in one transaction. This bounds the work repeated after a rollback
+ * and the delay of a reply. */
 #define BATCH_MAX 256
-/* Under steady load the queue is never empty; idle work, such as moving what waits in front of
- * SQLite, must not starve. */
+/* Background work such as checkpointing runs after this many batches or bytes. Under steady load
+ * the queue is never empty, and that work would otherwise starve. */
 #define BATCHES_PER_IDLE 64
 #define BYTES_PER_IDLE (256 * 1024)
-/* An inline thread takes work of at most so many bytes, and leaves off after so many batches. A
- * node that once took longer is left to its own thread for a while. */
+/* Limits for a request thread that does a node's work inline: the queued bytes that it accepts
+ * and the batches that it serves. After a batch slower than LENT_SLOW_US, only the node's own
+ * thread serves for LENT_PAUSE_US. */
 #define LENT_BYTES_MAX 32768
 #define LENT_BATCHES_MAX 4
 #define LENT_SLOW_US 5000
@@ -29,17 +36,21 @@ typedef enum { ITEM_MESSAGE, ITEM_START, ITEM_STOP, ITEM_REMOVE } ItemKind;
 
 typedef struct {
   ItemKind kind;
-  guint64 incarnation; /* START, REMOVE */
-  QfsMessage *message; /* MESSAGE */
+  guint64 incarnation; /* Used by ITEM_START and ITEM_REMOVE. */
+  QfsMessage *message; /* Used by ITEM_MESSAGE. */
 } Item;
 
 struct QfsNodeThread {
-  QfsEnv env; /* what the node sees: reply only; first, so that it leads back here */
+  /* The node's environment, which implements only `reply`. Must be the first member, so that it
+   * can be cast to this struct. */
+  QfsEnv env;
   guint number;
-  char **dirs; /* constant: of all nodes */
-  char *dir;   /* lock, to change it or in other threads: where its replica is (T5) */
-  char *store; /* its UUID; NULL: any will do */
-  char *conf;  /* its store.conf; NULL: none */
+  char **dirs; /* The directories of all nodes, NULL-terminated. Constant. */
+  /* Directory that currently holds this node's replica. Take `lock` to change it or to read it
+   * from another thread. */
+  char *dir;
+  char *store; /* UUID of the store, or NULL to accept a replica of any store. */
+  char *conf;  /* Text of the store's store.conf, or NULL. */
   gboolean sync;
   QfsNodeHooks hooks;
   QfsReaderPool *readers;
@@ -49,30 +60,36 @@ struct QfsNodeThread {
 
   pthread_mutex_t lock;
   pthread_cond_t wake;
-  GArray *queue;      /* lock */
-  gboolean sleeping;  /* lock: and nobody has taken it on to wake it */
-  gboolean awake;     /* lock: the node's own thread serves */
-  gboolean is_inline; /* lock: another one does */
-  gboolean heavy;     /* lock: there is something in the queue that is not for an inline thread */
-  gsize queued;       /* lock: bytes in the queue */
-  gint64 no_help_until_us; /* lock */
-  gboolean quit;           /* lock */
+  GArray *queue; /* Pending messages and commands (Item). Guarded by `lock`. */
+  /* TRUE if the node's thread sleeps and no other thread has undertaken to wake it. Guarded by
+   * `lock`. */
+  gboolean sleeping;
+  gboolean awake;     /* TRUE while the node's own thread serves the queue. Guarded by `lock`. */
+  gboolean is_inline; /* TRUE while a request thread serves the queue inline. Guarded by `lock`. */
+  /* TRUE if the queue contains work that is too slow to run inline. Guarded by `lock`. */
+  gboolean heavy;
+  gsize queued;            /* Bytes of queued messages that may run inline. Guarded by `lock`. */
+  gint64 no_help_until_us; /* No work runs inline before this time. Guarded by `lock`. */
+  gboolean quit;           /* Guarded by `lock`. */
 
-  /* of the thread that serves */
+  /* The remaining fields belong to the thread that currently serves the queue. */
   GArray *taken;
   GPtrArray *batch;
   GPtrArray *replies;
-  QfsNode *node;       /* NULL: closed */
-  guint64 incarnation; /* of the last start */
-  QfsFileId moved;     /* its replica, which was moved while it was open, until it is found */
-  guint64 quarantine_incarnation; /* in which its replica was quarantined by command */
-  guint batches;                  /* since the last idle work */
-  gsize served;                   /* bytes of them */
+  QfsNode *node;       /* NULL while the node is closed. */
+  guint64 incarnation; /* Incarnation given by the node's last start command. */
+  /* Identity of the replica's file if it was moved while open. Kept until the file is found
+   * again. */
+  QfsFileId moved;
+  /* Incarnation in which a WIPE request last quarantined the replica. */
+  guint64 quarantine_incarnation;
+  guint batches; /* Number of batches served since background work last ran. */
+  gsize served;  /* Bytes served since background work last ran. */
 };
 
-/* The queue, any thread. */
+/* ---- The queue, which any thread may use ---- */
 
-/* Work that is short unless the disk hangs. */
+/* Returns TRUE if the item may run inline, because it is quick unless the disk hangs. */
 static gboolean is_light(const Item *item) {
   if (item->kind != ITEM_MESSAGE || item->message->durable)
     return FALSE;
@@ -128,10 +145,10 @@ QfsStatus qfs_node_thread_inspect(QfsNodeThread *self, QfsReaderFunc inspect, gp
   return qfs_reader_pool_inspect(self->readers, inspect, user_data, out_reason);
 }
 
-/* Opening and closing, the node's thread. */
+/* ---- Opening and closing the replica, on the node's thread ---- */
 
-/* A directory below a missing one means a disk that is not mounted: a replica must not appear in
- * its place. */
+/* Fails if the parent of `dir` is missing. That indicates a disk that is not mounted, and no new
+ * replica must be created in its place. */
 static gboolean parent_is_there(const char *dir, GError **error) {
   g_autofree char *parent = g_path_get_dirname(dir);
   if (g_file_test(parent, G_FILE_TEST_IS_DIR))
@@ -141,8 +158,8 @@ static gboolean parent_is_there(const char *dir, GError **error) {
   return FALSE;
 }
 
-/* Of another store it says nothing that this one could go by. *out_owner: the node that it belongs
- * to. */
+/* Returns FALSE and sets `error` if the replica is unreadable or belongs to another store. Sets
+ * *out_owner to the node number that the replica records. */
 static gboolean is_of_this_store(const QfsNodeThread *self, QfsReplica *replica, guint32 *out_owner,
                                  GError **error) {
   g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
@@ -168,8 +185,9 @@ static QfsFileId file_in(const char *dir) {
                                 : (QfsFileId){0};
 }
 
-/* A missing replica of an old store is made afresh: its generation gives it away and it is rebuilt.
- * *out_owner: of another node, with an error. */
+/* Opens the replica in the node's directory. A missing replica is created empty, and the
+ * coordinator then detects its low generation and rebuilds it. If the replica belongs to another
+ * node, fails and stores that node's number in *out_owner. */
 static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_owner,
                          GError **error) {
   const gboolean is_stranger =
@@ -188,7 +206,8 @@ static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_
   return qfs_node_new(&self->env, self->number, incarnation, g_steal_pointer(&replica), error);
 }
 
-/* Another directory with the replica of `node`; NULL: none. It may be open there. */
+/* Returns another node directory that holds the replica of `node`, or NULL. That replica may be
+ * open. */
 static const char *find_replica(const QfsNodeThread *self, guint32 node) {
   const QfsFileId here = file_in(self->dir);
   for (char **dir = self->dirs; *dir != NULL; dir++) {
@@ -211,7 +230,8 @@ static void move_to(QfsNodeThread *self, const char *dir) {
   pthread_mutex_unlock(&self->lock);
 }
 
-/* What was open when it was moved is known again by its number. */
+/* If the replica was moved while it was open, finds it among the node directories by its inode
+ * number. */
 static void follow_moved(QfsNodeThread *self) {
   for (char **dir = self->dirs; self->moved.inode != 0 && *dir != NULL; dir++)
     if (is_at(&self->moved, *dir)) {
@@ -220,7 +240,9 @@ static void follow_moved(QfsNodeThread *self) {
     }
 }
 
-/* T5: it found the replica of `owner`. *error is changed where that is not to be quarantined. */
+/* Searches the other node directories for this node's replica, after its own directory turned
+ * out to hold the replica of node `owner`. *error is left unchanged, which leads to quarantine,
+ * only if the replica found here is a mere copy and this node's replica is nowhere. */
 static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 owner,
                            GError **error) {
   const char *own = find_replica(self, self->number);
@@ -236,7 +258,7 @@ static void look_elsewhere(QfsNodeThread *self, guint64 incarnation, guint32 own
   self->node = try_open(self, incarnation, &owner, error);
 }
 
-/* Kept for whoever wants to look into it; an earlier one is given up. */
+/* Renames the replica to replica.damaged for later examination, replacing any earlier one. */
 static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNodeMeta *meta) {
   g_autoptr(GError) error = NULL;
   const gboolean ok = qfs_replica_quarantine(self->dir, reason, meta, &error);
@@ -253,7 +275,7 @@ static gboolean needs_quarantine(const GError *error) {
          g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN);
 }
 
-/* FALSE: it can't be opened; the owner was told. */
+/* Opens the node. On failure, reports the reason through the `gone` hook and returns FALSE. */
 static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_quarantine_new) {
   g_autoptr(GError) error = NULL;
   guint32 owner = self->number;
@@ -281,7 +303,8 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, gboolean is_
   return TRUE;
 }
 
-/* Readers first: the writer, closing last, moves the log into the file. */
+/* Closes the read connections before the writer, because the last connection to close
+ * checkpoints the log. */
 static void close_node(QfsNodeThread *self) {
   qfs_reader_pool_close(self->readers);
   if (self->node != NULL)
@@ -289,8 +312,8 @@ static void close_node(QfsNodeThread *self) {
   g_clear_pointer(&self->node, qfs_node_free);
 }
 
-/* Only the files of a replica, and the directory only where this program made it: whatever else is
- * there belongs to somebody else. */
+/* Deletes the replica's files, and the directory too if it has the default name. Other files in
+ * it belong to the user and are kept. */
 static void remove_files(QfsNodeThread *self) {
   g_autoptr(GDir) dir = g_dir_open(self->dir, 0, NULL);
   const char *name = NULL;
@@ -305,7 +328,7 @@ static void remove_files(QfsNodeThread *self) {
     g_rmdir(self->dir);
 }
 
-/* Serving, the node's thread. */
+/* ---- Serving the queue ---- */
 
 static void collect_reply(QfsEnv *env, QfsMessage *reply) {
   QfsNodeThread *self = (QfsNodeThread *)env;
@@ -321,8 +344,8 @@ static void serve_batch(QfsNodeThread *self) {
     self->hooks.receive(self->hooks.owner, self->replies);
 }
 
-/* The replica is not emptied but replaced. Once per life of the node: a repeated request must not
- * take away what came after the first. */
+/* Serves a WIPE request that asks for quarantine, by replacing the replica with a new one. This
+ * happens once per incarnation, so that a duplicate request cannot remove newer data. */
 static void quarantine_on_request(QfsNodeThread *self, const QfsMessage *wipe) {
   const QfsNodeMeta *meta = qfs_node_meta(self->node);
   if (meta == NULL || self->quarantine_incarnation == wipe->incarnation)
@@ -349,7 +372,7 @@ static void accept_message(QfsNodeThread *self, QfsMessage *message) {
 }
 
 static void serve_taken(QfsNodeThread *self) {
-  guint live = 0; /* items before this one are cut off by a stop */
+  guint live = 0; /* Messages and starts before this index are cancelled by a later stop. */
   for (guint i = 0; i < self->taken->len; i++)
     if (g_array_index(self->taken, Item, i).kind >= ITEM_STOP)
       live = i + 1;
@@ -390,7 +413,7 @@ static void drop_taken(QfsNodeThread *self) {
   g_array_set_size(self->taken, 0);
 }
 
-/* FALSE: quit. */
+/* Moves all queued items to `taken`. Returns FALSE if the thread must exit. */
 static gboolean take(QfsNodeThread *self) {
   g_array_set_size(self->taken, 0);
   pthread_mutex_lock(&self->lock);
@@ -405,7 +428,7 @@ static gboolean take(QfsNodeThread *self) {
   return !quit;
 }
 
-/* Waiting, the node's thread. */
+/* ---- Waiting for work, on the node's thread ---- */
 
 static void sleep_until_work(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
@@ -423,14 +446,15 @@ static gboolean idle_is_due(const QfsNodeThread *self) {
   return self->batches >= BATCHES_PER_IDLE || self->served >= BYTES_PER_IDLE;
 }
 
-/* Running inline: another thread serves while the node's own sleeps (T4). */
+/* ---- Inline execution, where a request thread serves while the node's thread sleeps ---- */
 
 static gboolean may_help_locked(const QfsNodeThread *self, gint64 now_us) {
   return !self->heavy && !self->quit && self->queue->len > 0 && self->queued <= LENT_BYTES_MAX &&
          !idle_is_due(self) && now_us >= self->no_help_until_us;
 }
 
-/* FALSE: to be woken. */
+/* Claims the node for inline execution. Returns FALSE if the node's own thread must be woken
+ * instead. */
 static gboolean begin_lent(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   const gboolean free = !self->awake && !self->is_inline;
@@ -440,7 +464,8 @@ static gboolean begin_lent(QfsNodeThread *self) {
   return good;
 }
 
-/* TRUE: there is more for the inline thread to do. */
+/* Returns TRUE if the inline thread should serve another batch. Otherwise releases the node, and
+ * wakes its thread if work remains. */
 static gboolean go_on_lent(QfsNodeThread *self, guint n, gint64 took_us) {
   pthread_mutex_lock(&self->lock);
   const gint64 now_us = g_get_monotonic_time();
@@ -503,7 +528,7 @@ static gpointer run(gpointer data) {
   return NULL;
 }
 
-/* Life. */
+/* ---- Starting and stopping ---- */
 
 void qfs_node_thread_set_store(QfsNodeThread *self, const char *store, const char *conf) {
   g_free(self->store);
@@ -548,7 +573,8 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
 void qfs_node_thread_quit(QfsNodeThread *self) {
   pthread_mutex_lock(&self->lock);
   self->quit = TRUE;
-  self->sleeping = FALSE; /* an inline thread wakes it when it is through */
+  /* If an inline thread is serving, it wakes the node's thread when it finishes. */
+  self->sleeping = FALSE;
   pthread_mutex_unlock(&self->lock);
   qfs_node_thread_wake(self);
   qfs_read_thread_quit(self->read_thread);
@@ -558,7 +584,7 @@ gboolean qfs_node_thread_join(QfsNodeThread *self, gint64 until_us) {
   if (!qfs_read_thread_join(self->read_thread, until_us) || !qfs_ended_wait(&self->ended, until_us))
     return FALSE;
   g_thread_join(g_steal_pointer(&self->thread));
-  /* What arrived after the thread's last look. */
+  /* Drop the messages that arrived after the thread last read its queue. */
   take(self);
   drop_taken(self);
   return TRUE;

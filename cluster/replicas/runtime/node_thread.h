@@ -1,27 +1,28 @@
-/* node_thread.h - the thread, the queue and the files of one node.
+/* node_thread.h - the thread, the message queue and the files of one node.
  *
- * Owns: one thread per node slot for the life of the environment; the queue of messages and
- * commands for it; opening and closing the replica; the pool of read connections. Leaves to others:
- * what a message does (node.h), locks above it (env_thread.c).
+ * A QfsNodeThread lasts as long as the environment. It owns a thread, the queue of messages and
+ * commands, and the pool of read connections, and it opens and closes the replica. node.h
+ * defines what the messages do.
  *
- * Invariants
- *  T1. Commands and messages take effect in the order in which they were queued, except that a stop
- *      makes every message before it lost.
- *  T2. A start that fails ends with `gone` and a reason. Each stop ends with `gone` and none,
- *      after all files of the node are closed; a start that it overtakes is left out.
- *  T3. Hooks are called by the thread that serves with no lock of this module held.
- *  T4. One thread serves at a time: the node's own, or, while that one sleeps, an inline thread. An
- *      inline thread does short work only, and whatever takes long is left to the node's own for a
- *      while. A disk that hangs keeps an inline thread, too: it has to be one that others can do
- *      without (effects.h).
- *  T5. A node goes on with its own replica, wherever among the nodes' directories that lies:
- *      somebody may have exchanged them, or mounted disks in each other's places. Another node's
- *      replica is quarantined only if it is a copy.
+ * Invariants:
+ * - T1. Commands and messages take effect in the order in which they were queued, except that a
+ *   stop drops the messages still queued before it.
+ * - T2. A failed start calls the `gone` hook with a reason. Each stop calls `gone` without a
+ *   reason, after all files of the node are closed. A start that is still queued before a stop
+ *   is skipped.
+ * - T3. The serving thread calls the hooks with no lock of this module held.
+ * - T4. One thread serves the queue at a time: the node's own thread or, while that sleeps, an
+ *   inline thread. An inline thread does only short work, and after a slow batch the node's own
+ *   thread takes over for a while. A hanging disk blocks an inline thread too, so it must be a
+ *   thread that the daemon can do without (effects.h).
+ * - T5. A node uses its own replica in whichever node directory that is, because a user may have
+ *   swapped directories or mounted disks in the wrong places. Another node's replica is
+ *   quarantined only if it is a copy.
  *
- * Threading: send, start and stop may be called by any thread, also with the environment's lock
- * held (they take only the queue's own lock, for a few instructions). When they return TRUE the
- * thread sleeps and qfs_node_thread_wake or _help must follow, best after the caller's lock was
- * released.
+ * Threading: any thread may call send, start, stop and remove, even with the coordinator's lock
+ * held, because they take only the queue's lock, briefly. They return TRUE if the node's thread
+ * is asleep. The caller must then call qfs_node_thread_wake or qfs_node_thread_help, preferably
+ * after releasing its own lock.
  */
 #pragma once
 
@@ -32,54 +33,64 @@ G_BEGIN_DECLS
 
 typedef struct {
   gpointer owner;
-  /* Takes the elements over and leaves the array empty. */
+  /* Receives the replies to one batch. Takes ownership of the messages and leaves the array
+   * empty. */
   void (*receive)(gpointer owner, GPtrArray *replies);
   void (*gone)(gpointer owner, guint node, guint64 incarnation, const char *reason);
-  void (*read_done)(gpointer owner, QfsRead *read); /* takes it over */
+  /* Receives a finished direct read and takes ownership of it. */
+  void (*read_done)(gpointer owner, QfsRead *read);
 } QfsNodeHooks;
 
 typedef struct QfsNodeThread QfsNodeThread;
 
-/* Starts the thread; the node is closed. `dirs`: of the `n_dirs` nodes, in order. `sync`: every
- * commit reaches the disk. */
+/* Starts the thread of node `number`, with the node closed. `dirs` lists the directories of all
+ * n_dirs nodes in order and is copied. If `sync` is TRUE, every commit is flushed to disk. */
 QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs, gboolean sync,
                                    const QfsNodeHooks *hooks);
-/* Before the first start: a replica of another store than this one (a UUID) is quarantined. `conf`
- * (may be NULL) is the store's store.conf, of which a copy is left beside each replica that is
- * opened. */
+/* Sets the UUID of the store, so that a replica of any other store is quarantined. `conf` is the
+ * text of store.conf or NULL, and is copied into the directory of each replica that is opened.
+ * Call before the first start. */
 void qfs_node_thread_set_store(QfsNodeThread *thread, const char *store, const char *conf);
-/* After qfs_node_thread_join. Accepts NULL. */
+/* Frees the object after qfs_node_thread_join has succeeded. Accepts NULL. */
 void qfs_node_thread_free(QfsNodeThread *thread);
 
-/* Where its replica is; newly allocated. Any thread. */
+/* Returns the directory of the node's replica as a newly allocated string. Any thread may call
+ * this. */
 char *qfs_node_thread_dir(QfsNodeThread *thread);
 
-gboolean qfs_node_thread_send(QfsNodeThread *thread, QfsMessage *message); /* takes it over */
+/* Queues `message` and takes ownership of it. Returns TRUE if the caller must wake the node's
+ * thread. */
+gboolean qfs_node_thread_send(QfsNodeThread *thread, QfsMessage *message);
+/* Queues a command to open the replica. Returns TRUE if the caller must wake the node's thread. */
 gboolean qfs_node_thread_start(QfsNodeThread *thread, guint64 incarnation);
+/* Queues a command to close the replica. Returns TRUE if the caller must wake the node's thread. */
 gboolean qfs_node_thread_stop(QfsNodeThread *thread);
-/* Closes the node and removes its replica's files. Ends with `gone`. */
+/* Queues a command to close the node, delete its replica and call the `gone` hook. Returns TRUE
+ * if the caller must wake the node's thread. */
 gboolean qfs_node_thread_remove(QfsNodeThread *thread, guint64 incarnation);
+/* Wakes the node's thread so that it serves its queue. */
 void qfs_node_thread_wake(QfsNodeThread *thread);
-/* Does what is queued in the calling thread, which holds no lock, or wakes the node's own for it
- * (T4). */
+/* Serves the node's queue in the calling thread if the work is short, and otherwise wakes the
+ * node's thread. The caller must hold no lock and may block on the disk. */
 void qfs_node_thread_help(QfsNodeThread *thread);
 guint qfs_node_thread_number(const QfsNodeThread *thread);
 
-/* Answers `read` in the calling thread through a pooled read connection, which may wait for the
- * disk. */
+/* Executes `read` in the calling thread on a pooled read connection. May block on the disk. */
 void qfs_node_thread_read(QfsNodeThread *thread, QfsRead *read);
-/* Takes it over, and never waits: ends with `read_done`. */
+/* Hands `read` to the node's read thread without blocking. The read_done hook receives the
+ * result. */
 void qfs_node_thread_read_soon(QfsNodeThread *thread, QfsRead *read);
 
-/* qfs_reader_pool_inspect. */
+/* Calls `inspect` with one of the node's read connections, as qfs_reader_pool_inspect does. */
 QfsStatus qfs_node_thread_inspect(QfsNodeThread *thread, QfsReaderFunc inspect, gpointer user_data,
                                   char **out_reason);
 
-/* Ends the thread after its current batch, drops its queue, closes the files; no hook is called for
- * it. */
+/* Asks the thread to finish its current batch, drop its queue, close the files and exit. Does
+ * not block, and the `gone` hook is not called. */
 void qfs_node_thread_quit(QfsNodeThread *thread);
-/* FALSE: at `until_us` (monotonic) its disk still keeps it. Then nothing that it uses may be freed:
- * it goes on, and ends, when the disk answers. */
+/* Waits for the node's threads to exit. Returns FALSE if one is still blocked on the disk at the
+ * monotonic time until_us. Nothing that it uses may then be freed, because it resumes when the
+ * disk responds. */
 gboolean qfs_node_thread_join(QfsNodeThread *thread, gint64 until_us);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* read_thread.c - see read_thread.h. Safe across threads; fields say what guards them. */
+/* read_thread.c - implements the thread that executes direct reads for one node. Each shared
+ * field names the lock that guards it. */
 #include "cluster/replicas/runtime/read_thread.h"
 
 #include "cluster/replicas/runtime/thread_exit.h"
@@ -11,9 +12,10 @@ struct QfsReadThread {
   gpointer owner;
   pthread_mutex_t lock;
   pthread_cond_t wake;
-  GQueue reads;    /* lock: QfsRead */
-  GThread *thread; /* lock until it is to quit; NULL: not started */
-  gboolean quit;   /* lock */
+  GQueue reads; /* Pending reads (QfsRead). Guarded by `lock`. */
+  /* NULL until the first read starts the thread. Guarded by `lock` until `quit` is set. */
+  GThread *thread;
+  gboolean quit; /* Guarded by `lock`. */
   QfsEnded ended;
 };
 
@@ -30,7 +32,7 @@ QfsReadThread *qfs_read_thread_new(guint node, QfsReaderPool *readers,
   return self;
 }
 
-/* NULL: quit. */
+/* Waits for the next read. Returns NULL if the thread must exit. */
 static QfsRead *next_read(QfsReadThread *self) {
   pthread_mutex_lock(&self->lock);
   while (!self->quit && g_queue_is_empty(&self->reads))

@@ -1,8 +1,11 @@
-/* read_thread.h - direct reads at one node, by a thread of its own: for those who must not wait for
- * that node's disk.
+/* read_thread.h - a thread that executes direct reads of one node for callers that must not
+ * block on that node's disk.
  *
- * The thread is started with the first read, and takes one after another.
- * Threading: push from anywhere, without blocking; the rest belongs to the owner.
+ * The thread starts with the first read and executes reads one at a time, in order. Each read
+ * reports errors in its own `status`.
+ *
+ * Threading: any thread may push a read without blocking. Only the owner may call the other
+ * functions.
  */
 #pragma once
 
@@ -12,15 +15,18 @@ G_BEGIN_DECLS
 
 typedef struct QfsReadThread QfsReadThread;
 
-/* `done` takes the answered read over; it is called by the thread, without locks. */
+/* Creates the read thread of `node`, which borrows `readers`. The thread calls `done` with each
+ * finished read and no lock held, and `done` takes ownership of the read. */
 QfsReadThread *qfs_read_thread_new(guint node, QfsReaderPool *readers,
                                    void (*done)(gpointer owner, QfsRead *read), gpointer owner);
-void qfs_read_thread_push(QfsReadThread *thread, QfsRead *read); /* takes it over */
-/* ends it after the current read; what waits is dropped */
+/* Queues `read` and takes ownership of it. */
+void qfs_read_thread_push(QfsReadThread *thread, QfsRead *read);
+/* Asks the thread to exit after its current read. Queued reads are dropped. */
 void qfs_read_thread_quit(QfsReadThread *thread);
-/* FALSE: the thread is still at its disk at `until_us` (monotonic), and nothing of this may be
- * freed. */
+/* Waits for the thread to exit. Returns FALSE if it is still blocked on the disk at the
+ * monotonic time until_us, in which case the object must not be freed. */
 gboolean qfs_read_thread_join(QfsReadThread *thread, gint64 until_us);
-void qfs_read_thread_free(QfsReadThread *thread); /* after a join that was TRUE; accepts NULL */
+/* Frees the object after qfs_read_thread_join has returned TRUE. Accepts NULL. */
+void qfs_read_thread_free(QfsReadThread *thread);
 
 G_END_DECLS

@@ -1,22 +1,23 @@
-/* reader_pool.c - see reader_pool.h. Safe across threads: everything below `lock` in the struct is
- * guarded by it.
+/* reader_pool.c - implements the pool of read connections. `lock` guards all fields that follow
+ * it in QfsReaderPool.
  *
- * POSIX locks rather than GLib's in this and the other threaded files: ThreadSanitizer sees them,
- * and signalling a condition that nobody waits for costs no system call. */
+ * This file and the other threaded files use POSIX locks instead of GLib's. ThreadSanitizer
+ * understands them, and signalling a condition that has no waiters costs no system call.
+ */
 #include "cluster/replicas/runtime/reader_pool.h"
 
 #include <pthread.h>
 
 struct QfsReaderPool {
-  char *dir; /* constant while it is open */
+  char *dir; /* The replica's directory. Constant while the pool is open. */
   pthread_mutex_t lock;
   pthread_cond_t returned;
   gboolean open;
-  QfsFileWatch *watch; /* constant while it is open; NULL: none */
+  /* Detects outside changes to the replica's file, or is NULL. Constant while the pool is open. */
+  QfsFileWatch *watch;
   guint lent;
   guint n_idle;
-  QfsReplica
-      *idle[QFS_READERS_IDLE_MAX]; /* the last one returned is taken first: its cache is warm */
+  QfsReplica *idle[QFS_READERS_IDLE_MAX]; /* A stack, so the warmest connection is reused first. */
 };
 
 QfsReaderPool *qfs_reader_pool_new(void) {
@@ -51,14 +52,14 @@ void qfs_reader_pool_close(QfsReaderPool *pool) {
   while (pool->lent > 0)
     pthread_cond_wait(&pool->returned, &pool->lock);
   pthread_mutex_unlock(&pool->lock);
-  /* Closed and nothing lent: the idle ones are this thread's alone. */
+  /* No lock is needed, because the pool is closed and no connection is in use. */
   while (pool->n_idle > 0)
     qfs_replica_close(pool->idle[--pool->n_idle]);
   g_clear_pointer(&pool->watch, qfs_file_watch_unref);
 }
 
-/* FALSE: the node is closed. Else the caller must return_reader. *out_reader NULL: open a new one.
- */
+/* Takes a connection from the pool, or returns FALSE if the node is closed. If *out_reader is
+ * NULL, the caller opens a new connection. After TRUE, the caller must call return_reader. */
 static gboolean take_reader(QfsReaderPool *pool, QfsReplica **out_reader) {
   pthread_mutex_lock(&pool->lock);
   const gboolean open = pool->open;
@@ -77,7 +78,8 @@ static void return_reader(QfsReaderPool *pool, QfsReplica *reader, gboolean usab
   if (reader != NULL && pool->open && pool->n_idle < QFS_READERS_IDLE_MAX)
     pool->idle[pool->n_idle++] = g_steal_pointer(&reader);
   if (reader != NULL) {
-    /* Still counted as lent while it closes (P1), with the lock released (P2). */
+    /* Close the connection without holding the lock. It still counts as in use, so
+     * qfs_reader_pool_close waits for it. */
     pthread_mutex_unlock(&pool->lock);
     qfs_replica_close(reader);
     pthread_mutex_lock(&pool->lock);
@@ -94,7 +96,8 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
     return;
   }
   gboolean usable = FALSE;
-  const gboolean is_new = reader == NULL; /* it was opened by the path */
+  /* A new connection opens the file by path, so the path is checked below too. */
+  const gboolean is_new = reader == NULL;
   g_autoptr(GError) error = NULL;
   if (is_new)
     reader = qfs_sqlite_replica_open_reader(pool->dir, &error);
@@ -102,7 +105,7 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
     qfs_read_fail(read, QFS_IO, error != NULL ? error->message : "cannot open a read connection");
   else
     usable = qfs_read_run(read, reader);
-  /* Afterwards: what was read before is sound. */
+  /* Check the file after the read. If it is unchanged now, the data that was read is valid. */
   const char *objection = pool->watch == NULL ? NULL
                           : is_new            ? qfs_file_watch_objection(pool->watch)
                                               : qfs_file_watch_glance(pool->watch);

@@ -1,5 +1,8 @@
-/* store.c - see store.h. Everything that is made is noted first, so that a failed open can unmake
- * it. */
+/* store.c - opens, creates and locks a store's directory, and locates or moves the replicas of
+ * its nodes.
+ *
+ * Everything that an open creates is recorded, so that a failed open can remove it again.
+ */
 #include "cluster/replicas/runtime/store.h"
 
 #include "cluster/replicas/runtime/store_guard.h"
@@ -20,21 +23,32 @@
 
 struct QfsStore {
   char *dir;
-  GMutex conf_lock;    /* once the store serves: `conf` and its file, whose disk may hang */
-  QfsStoreConf conf;   /* node_dirs: those given by name */
-  QfsNodeSet given_up; /* atomic, as the next: what `conf` is to say of losses */
+  /* Guards `conf` and store.conf once the store is serving. It is held across disk writes, which
+   * may hang. */
+  GMutex conf_lock;
+  /* Contents of store.conf. Its node_dirs has only the directories that were named explicitly. */
+  QfsStoreConf conf;
+  /* Evicted nodes with which data may have been lost, to be recorded in store.conf. This field
+   * and given_up_ms are atomic. */
+  QfsNodeSet given_up;
   gint64 given_up_ms;
-  guint nodes, replicas;   /* as wanted now */
-  QfsStoreConf unfinished; /* of a creation that was interrupted; nodes 0: none */
-  QfsStoreKeeper *keeper;  /* NULL: not ready yet, or a temporary store */
+  guint nodes, replicas; /* Numbers of nodes and replicas that this mount requests. */
+  /* The store.conf of an interrupted creation. Its `nodes` is 0 if there is none. */
+  QfsStoreConf unfinished;
+  /* Restores store.conf and the lock file if they vanish. NULL before the store is ready and for
+   * a temporary store. */
+  QfsStoreKeeper *keeper;
   char *node_dirs[QFS_NODES_MAX];
-  char *former_dirs[QFS_NODES_MAX]; /* replicas that were moved from there; NULL: none */
+  /* For each node, the directory from which this open moved its replica, or NULL. */
+  char *former_dirs[QFS_NODES_MAX];
   gboolean is_new;
-  gboolean is_exchanged; /* D7: node_dirs are not where store.conf has them */
+  /* TRUE if replicas were found in each other's directories, so that node_dirs differs from
+   * store.conf. */
+  gboolean is_exchanged;
   gboolean ready;
   int lock_fd;
   gboolean made_lock;
-  GPtrArray *made_dirs; /* paths, parents first */
+  GPtrArray *made_dirs; /* Paths of the directories that this open created, parents first. */
 };
 
 static void set_errno_error(GError **error, const char *what, const char *path, int err) {
@@ -42,7 +56,7 @@ static void set_errno_error(GError **error, const char *what, const char *path, 
               qfs_plain_strerror(err));
 }
 
-/* Configuration: no file is touched. */
+/* ---- Checking the configuration, without touching any file ---- */
 
 static gboolean check_config(const QfsEngineConfig *config, GError **error) {
   g_autofree char *line = NULL;
@@ -66,7 +80,8 @@ static gboolean check_config(const QfsEngineConfig *config, GError **error) {
   return FALSE;
 }
 
-/* The places of the nodes: as configured now, else as the store remembers, else the default. */
+/* Chooses each node's directory from the mount options, or else from store.conf, or else the
+ * default. */
 static gboolean place_nodes(QfsStore *store, const QfsEngineConfig *config, GError **error) {
   g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
   for (guint i = 0; i < MAX(config->nodes, store->conf.places); i++) {
@@ -86,7 +101,7 @@ static gboolean place_nodes(QfsStore *store, const QfsEngineConfig *config, GErr
   return TRUE;
 }
 
-/* Directories and the lock. */
+/* ---- Directories and the lock ---- */
 
 static gboolean sync_dir(const char *path, GError **error) {
   const int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -98,7 +113,8 @@ static gboolean sync_dir(const char *path, GError **error) {
   return ok;
 }
 
-/* Each name is durable in its parent: what is synced below it later must not be lost with it. */
+/* Creates `path` and any missing parents. Each parent is synced, so that a power failure cannot
+ * lose a new directory together with the files synced below it. */
 static gboolean make_dirs(QfsStore *store, const char *path, GError **error) {
   if (g_file_test(path, G_FILE_TEST_IS_DIR))
     return TRUE;
@@ -133,8 +149,9 @@ static gboolean is_on_disk_of(const QfsStore *store, guint node) {
   return stat(store->dir, &own) != 0 || stat(parent, &theirs) != 0 || own.st_dev == theirs.st_dev;
 }
 
-/* D5. A daemon that was killed waits for the disks of a few nodes: the others do, and the store's
- *     own files can be written. */
+/* Returns TRUE if the store's lock may be taken over from process `pid`. That process must have
+ * been killed and be blocked on the disks of fewer than half of the nodes, none of which holds
+ * the store's own directory. */
 static gboolean others_are_left(int pid, gconstpointer data) {
   const QfsStore *store = data;
   guint64 nodes = 0;
@@ -167,7 +184,8 @@ static gboolean take_lock(QfsStore *store, GError **error) {
   return FALSE;
 }
 
-/* Only the files of a replica: whatever else lies in the directory is not ours. */
+/* Deletes the files of the replica in node_dir. Other files there belong to the user and are
+ * kept. */
 static void remove_replica(const char *node_dir) {
   g_autoptr(GDir) dir = g_dir_open(node_dir, 0, NULL);
   const char *name = NULL;
@@ -191,7 +209,7 @@ static gboolean recover_conf(QfsStore *store, const QfsEngineConfig *config, gbo
   return place_nodes(store, config, error);
 }
 
-/* Opening. */
+/* ---- Opening ---- */
 
 static gboolean read_conf(QfsStore *store, const QfsEngineConfig *config, gboolean *out_found,
                           GError **error) {
@@ -208,7 +226,8 @@ static gboolean read_conf(QfsStore *store, const QfsEngineConfig *config, gboole
   return place_nodes(store, config, error);
 }
 
-/* Of the directory, or of the nearest one above it that is there. */
+/* Returns TRUE if node_dir, with symbolic links resolved, is inside the store's directory. If
+ * node_dir does not exist, its nearest existing ancestor is tested. */
 static gboolean lies_in_store(const QfsStore *store, const char *node_dir) {
   g_autofree char *at = g_strdup(node_dir);
   char *real = NULL;
@@ -227,14 +246,15 @@ static gboolean lies_in_store(const QfsStore *store, const char *node_dir) {
   return lies;
 }
 
-/* D4: what store.conf, as `conf` has it, tells of the node's place may be true of another store
- *     only. */
+/* Returns TRUE if node_dir may belong to another store, because this store may be a copy and the
+ * directory lies outside it. */
 static gboolean may_be_of_original(const QfsStore *store, const QfsStoreConf *conf,
                                    const char *node_dir) {
   return conf->is_moved && !lies_in_store(store, node_dir);
 }
 
-/* D3: back to nothing. Only in the places that the unfinished store named. */
+/* Deletes the replicas that an interrupted creation left in the directories named by its
+ * store.conf. */
 static void remove_unfinished(const QfsStore *store) {
   for (guint i = 0; i < store->unfinished.places; i++) {
     g_autofree char *fallback = qfs_usual_node_dir(store->dir, i + 1);
@@ -254,8 +274,9 @@ static gboolean parent_is_there(const QfsStore *store, guint node, GError **erro
   return FALSE;
 }
 
-/* A directory that was given by name must not hold another store's replica, and its parent must be
- * there: a missing one means a disk that is not mounted. */
+/* Checks the node directories of a new store. None may hold another store's replica. An
+ * explicitly named directory must have an existing parent, because a missing one indicates a
+ * disk that is not mounted. */
 static gboolean check_new_node_dirs(const QfsStore *store, guint nodes, GError **error) {
   for (guint i = 0; i < nodes; i++) {
     const char *dir = store->node_dirs[i];
@@ -271,9 +292,10 @@ static gboolean check_new_node_dirs(const QfsStore *store, guint nodes, GError *
   return TRUE;
 }
 
-/* Places of nodes that differ from those of the last time. */
+/* ---- Node directories that have changed since the last mount ---- */
 
-/* A replica that is there already must be this node's: the user has moved it. */
+/* Checks that the replica found in a node's new directory belongs to that node, as it does if
+ * the user moved it there. */
 static gboolean check_identity(const QfsStore *store, guint node, GError **error) {
   const char *dir = store->node_dirs[node - 1];
   g_autoptr(GError) failure = NULL;
@@ -305,7 +327,8 @@ static gboolean write_all(int fd, const char *bytes, gsize len) {
   return TRUE;
 }
 
-/* Up to offset `end` or the end of the file. *out_source_failed: the fault is of what is read. */
+/* Copies up to offset `end` or to the end of the file. Sets *out_source_failed if reading
+ * failed, as opposed to writing. */
 static gboolean copy_bytes(int from, int to, off_t end, gboolean *out_source_failed) {
   g_autofree char *buffer = g_malloc(1 << 20);
   for (off_t at = lseek(from, 0, SEEK_CUR); at < end;) {
@@ -322,7 +345,7 @@ static gboolean copy_bytes(int from, int to, off_t end, gboolean *out_source_fai
   return TRUE;
 }
 
-/* Holes stay holes: what was deleted takes no space at the new place either. */
+/* Copies a file and preserves its holes, so that deleted data takes no space in the copy either. */
 static gboolean copy_with_holes(int from, int to, gboolean *out_source_failed) {
   off_t data = 0, hole = 0;
   while ((data = lseek(from, hole, SEEK_DATA)) >= 0) {
@@ -341,12 +364,12 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   g_autofree char *part = g_strconcat(to, ".part", NULL);
   const int source = qfs_plain_open(from, O_RDONLY);
   if (source < 0) {
-    /* there need be no log */
+    /* The log files are optional, but the database must exist. */
     const gboolean is_needed = errno != ENOENT || g_str_has_suffix(name, ".db");
     *out_source_failed |= is_needed;
     return !is_needed;
   }
-  g_unlink(part); /* of a move that was cut short */
+  g_unlink(part); /* An interrupted move may have left this file. */
   const int target = qfs_plain_open(part, O_RDWR | O_CREAT | O_EXCL);
   gboolean ok = target >= 0 && copy_with_holes(source, target, out_source_failed);
   ok = ok && g_rename(part, to) == 0;
@@ -358,8 +381,8 @@ static gboolean copy_file(const char *from_dir, const char *to_dir, const char *
   return ok;
 }
 
-/* What a move that was cut short has left: a log must not be taken for that of another
- * replica.db. */
+/* Deletes the named files that an interrupted move left in `dir`, so that an old log is not
+ * mistaken for the log of the new replica.db. */
 static void remove_beside(const char *dir, const char *const *names) {
   for (; *names != NULL; names++) {
     g_autofree char *path = g_build_filename(dir, *names, NULL);
@@ -367,8 +390,9 @@ static void remove_beside(const char *dir, const char *const *names) {
   }
 }
 
-/* replica.db comes last, when the names of the others are on stable storage: where it is, all is
- * there, also after a loss of power. The files are not in use: the store is locked. */
+/* Copies a node's replica from `from` to its new directory. replica.db is copied last, after the
+ * other files are durable, so its presence implies a complete replica even after a power
+ * failure. The store is locked, so the files are not in use. */
 static gboolean move_replica(QfsStore *store, guint node, const char *from, GError **error) {
   static const char *const beside[] = {"replica.db-wal", "replica.db-redo", "replica.db-data",
                                        NULL};
@@ -376,7 +400,8 @@ static gboolean move_replica(QfsStore *store, guint node, const char *from, GErr
   gboolean source_failed = FALSE, ok = TRUE;
   if (!parent_is_there(store, node, error) || !make_dirs(store, to, error))
     return FALSE;
-  store->former_dirs[node - 1] = g_strdup(from); /* from here on there is something to undo */
+  /* From here on, a failed open must undo the copy. */
+  store->former_dirs[node - 1] = g_strdup(from);
   remove_beside(to, beside);
   for (guint i = 0; beside[i] != NULL; i++)
     ok = ok && copy_file(from, to, beside[i], &source_failed);
@@ -421,8 +446,8 @@ static gboolean settle_places(QfsStore *store, const QfsEngineConfig *config,
   return TRUE;
 }
 
-/* Other numbers can be had only while a majority of the nodes is there. What is there may still be
- * unusable: the engine finds out. */
+/* Refuses to change the number of nodes or replicas unless a majority of the replicas exists.
+ * Whether they are usable is found out later, when the engine starts. */
 static gboolean check_resize(const QfsStore *store, char *const *former_dirs, GError **error) {
   guint there = 0;
   for (guint i = 0; i < store->conf.nodes; i++) {
@@ -446,8 +471,9 @@ static void exchange(char **dirs, guint i, guint j) {
   dirs[j] = dir;
 }
 
-/* D7. Each exchange puts one replica in its place. What is left at another node's is a copy of one
- *     that is in its own. */
+/* Assigns each node the directory that holds its replica, according to the replicas' labels.
+ * Each swap gives one replica to its node. A replica that remains in another node's directory is
+ * a duplicate. */
 static void find_replicas(QfsStore *store) {
   const guint n = store->conf.places;
   g_autofree QfsReplicaLabel *label = g_new0(QfsReplicaLabel, n);
@@ -468,9 +494,9 @@ static void find_replicas(QfsStore *store) {
     }
 }
 
-/* A node sets a replica aside that is not its own, and is rebuilt from its peers. That needs a
- * majority of nodes with their own replicas: without one, disks are missing, or store.conf is
- * another store's. */
+/* Fails if some directories hold the wrong replicas and no majority of the nodes has its own. A
+ * node can quarantine a foreign replica and be rebuilt only if such a majority exists. Without
+ * one, disks are missing or store.conf belongs to another store. */
 static gboolean check_owners(const QfsStore *store, GError **error) {
   g_autoptr(GString) wrong = g_string_new(NULL);
   gboolean is_other_store = FALSE;
@@ -501,7 +527,8 @@ static gboolean check_owners(const QfsStore *store, GError **error) {
   return FALSE;
 }
 
-/* Replicas of other versions of the program are theirs. One among others is a node's own affair. */
+/* Refuses a store whose replicas were all written by another version of quorumfs. If only some
+ * replicas have another schema, their nodes deal with that themselves. */
 static gboolean check_schemas(const QfsStore *store, GError **error) {
   const guint known = qfs_sqlite_replica_schema();
   guint other = 0;
@@ -524,7 +551,8 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   return FALSE;
 }
 
-/* D4. */
+/* Refuses to open a possible copy of a store if store.conf names node directories outside it
+ * that the mount options do not confirm. These may belong to the original. */
 static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config, GError **error) {
   g_autoptr(GString) outside = g_string_new(NULL);
   for (guint i = 0; i < store->conf.places; i++)
@@ -542,7 +570,8 @@ static gboolean check_copy(const QfsStore *store, const QfsEngineConfig *config,
   return FALSE;
 }
 
-/* Where store.conf has the nodes, before the places asked for now are put in. */
+/* Checks an existing store and moves replicas whose directories have changed. Reads store.conf
+ * again to get the node directories from before the mount options were applied. */
 static gboolean open_existing(QfsStore *store, const QfsEngineConfig *config, GError **error) {
   QfsStoreConf former = {0};
   gboolean found = FALSE;
@@ -587,7 +616,8 @@ QfsStore *qfs_store_open(const QfsEngineConfig *config, GError **error) {
   store->lock_fd = -1;
   store->made_dirs = g_ptr_array_new_with_free_func(g_free);
 
-  /* Once before anything is made, for a clear refusal; again under the lock, for the truth. */
+  /* Read store.conf before creating anything, so that errors are reported early and clearly.
+   * Read it again under the lock, because it may have changed. */
   gboolean found = FALSE;
   if (!read_conf(store, config, &found, error) || !make_dirs(store, store->dir, error) ||
       !take_lock(store, error) || !read_conf(store, config, &found, error))
@@ -633,7 +663,7 @@ const char *qfs_store_node_dir(const QfsStore *store, guint node) {
   return store->node_dirs[node - 1];
 }
 
-/* conf_lock */
+/* Writes store.conf. The caller holds conf_lock. */
 static gboolean write_conf(QfsStore *store, guint places, GError **error) {
   QfsStoreConf conf = store->conf;
   conf.given_up = qfs_store_loss(store, &conf.given_up_ms);
@@ -649,7 +679,7 @@ static gboolean write_conf(QfsStore *store, guint places, GError **error) {
   return TRUE;
 }
 
-/* As it will be when the store is ready. */
+/* The text describes the store as it will be once it is ready. */
 char *qfs_store_describe(const QfsStore *store) {
   QfsStoreConf conf = store->conf;
   conf.creating = FALSE;
@@ -680,7 +710,8 @@ gboolean qfs_store_ready(QfsStore *store, GError **error) {
 gboolean qfs_store_resized(QfsStore *store, GError **error) {
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&store->conf_lock);
   g_assert(store->ready);
-  /* else they might be among those that are forgotten */
+  /* Record the swapped directories explicitly. Otherwise a remaining node's directory could be
+   * forgotten together with the removed nodes. */
   for (guint i = 0; store->is_exchanged && i < store->nodes; i++) {
     g_free(store->conf.node_dirs[i]);
     store->conf.node_dirs[i] = g_strdup(store->node_dirs[i]);
@@ -693,7 +724,8 @@ QfsNodeSet qfs_store_loss(const QfsStore *store, gint64 *out_ms) {
   return __atomic_load_n(&store->given_up, __ATOMIC_SEQ_CST);
 }
 
-/* Before the store is ready it is written with the rest. */
+/* Records a possible loss of data in store.conf. If the store is not ready yet, qfs_store_ready
+ * writes it later. */
 static gboolean set_loss(QfsStore *store, QfsNodeSet nodes, gint64 at_ms, GError **error) {
   __atomic_store_n(&store->given_up_ms, at_ms, __ATOMIC_SEQ_CST);
   __atomic_store_n(&store->given_up, nodes, __ATOMIC_SEQ_CST);
@@ -715,7 +747,8 @@ gboolean qfs_store_forget_loss(QfsStore *store, GError **error) {
   return set_loss(store, 0, 0, error);
 }
 
-/* Not in store.conf: that it is lost costs one scrub. */
+/* The time of the last scrub is kept outside store.conf, because losing it only costs one extra
+ * scrub. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store) {
   g_autofree char *path = g_build_filename(store->dir, "scrubbed", NULL),
                   *text = qfs_plain_read(path, 64);
@@ -730,7 +763,7 @@ void qfs_store_note_scrub(const QfsStore *store) {
     g_message("when the last scrub ended can't be noted: %s", error->message);
 }
 
-/* D2. */
+/* If the store never became ready, removes everything that the open created. */
 static void unmake(QfsStore *store) {
   g_autofree char *conf = g_build_filename(store->dir, "store.conf", NULL);
   g_autofree char *lock = g_build_filename(store->dir, "lock", NULL);

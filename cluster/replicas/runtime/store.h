@@ -1,24 +1,29 @@
-/* store.h - the directory of a store: its lock, its identity, the places of its nodes.
+/* store.h - the directory of a store, with its lock, its identity and the locations of its
+ * nodes.
  *
- * Owns: `lock` (flock, holds the process id), `store.conf` (store_conf.h), making and unmaking the
- * directories. Leaves to others: what is inside a node's directory.
+ * This module owns the file `lock` (held with flock and containing the process id) and
+ * `store.conf` (store_conf.h), and it creates and removes the directories. The contents of a
+ * node's directory belong to the node.
  *
- * Invariants
- *  D1. At most one process holds a store. Replicas are touched only while it is held.
- *  D2. A failed open leaves the file system as it was.
- *  D3. While store.conf says `creating`, nothing was ever acknowledged: the next open removes
- *      what the nodes hold and begins again. It says `ready` before the first request is taken.
- *  D4. A copy of the store's directory never touches the original's nodes: places outside of it
- *      that store.conf remembers are used only where store.conf was written, or when they are given
- *      again.
- *  D5. A process that was killed, and waits for the disks of less than half of the nodes, holds
- *      these nodes and not the store.
- *  D6. While the store is in use, `lock` and `store.conf` are written again when they are gone,
- *      with or without the directory, as soon as that is there (store_guard.h).
- *  D7. A node's replica is where its label says, among the directories of all nodes: whoever
- *      exchanged them, or mounted the disks in another order, need not put that right.
+ * Invariants:
+ * - D1. At most one process holds a store, and replicas are accessed only while it is held.
+ * - D2. A failed open leaves the file system as it was.
+ * - D3. While store.conf says `creating`, no write has been acknowledged, and the next open
+ *   deletes the replicas and starts again. store.conf says `ready` before the first request is
+ *   accepted.
+ * - D4. A copy of a store's directory never touches the original's nodes. Node directories
+ *   outside the store are used only if the store is still where store.conf was written, or if
+ *   the user names them again.
+ * - D5. A killed process that is blocked on the disks of fewer than half of the nodes keeps
+ *   those nodes locked, but not the store.
+ * - D6. If `lock` or `store.conf` disappears while the store is in use, it is recreated as soon
+ *   as the store's directory exists (store_guard.h).
+ * - D7. Each replica is found by its label in any of the node directories, so a user who swapped
+ *   directories or mounted disks in another order need not correct that.
  *
- * Threading: one thread. Errors: QFS_ENGINE_ERROR, one line, fit for standard error.
+ * Threading: one thread, unless a function says otherwise. Functions that access files block.
+ *
+ * Errors: QFS_ENGINE_ERROR, with a one-line message suitable for standard error.
  */
 #pragma once
 
@@ -28,43 +33,56 @@ G_BEGIN_DECLS
 
 typedef struct QfsStore QfsStore;
 
-/* Checks `config`, takes the lock, and reads the store or makes a new one. Blocks on files only. */
+/* Validates `config`, locks the store, and reads it or creates a new one. Blocks only on file
+ * access. Returns NULL and sets `error` on failure. */
 QfsStore *qfs_store_open(const QfsEngineConfig *config, GError **error);
 
+/* Returns TRUE if qfs_store_open created the store. */
 gboolean qfs_store_is_new(const QfsStore *store);
-gboolean qfs_store_is_resized(const QfsStore *store); /* another N or K is wanted than last time */
-/* nodes that may hold something: opened at the start */
+/* Returns TRUE if this mount requests a different number of nodes or replicas than the last one. */
+gboolean qfs_store_is_resized(const QfsStore *store);
+/* Returns the number of nodes that may hold data. The coordinator opens these when it starts. */
 guint qfs_store_known(const QfsStore *store);
-guint qfs_store_places(const QfsStore *store); /* these and those that are wanted */
+/* Returns the number of node directories, which covers both the existing and the requested
+ * nodes. */
+guint qfs_store_places(const QfsStore *store);
 const char *qfs_store_uuid(const QfsStore *store);
-const char *qfs_store_dir(const QfsStore *store);                  /* absolute */
-const char *qfs_store_node_dir(const QfsStore *store, guint node); /* absolute; from 1 */
-char *qfs_store_describe(const QfsStore *store); /* store.conf, for copies of it; newly allocated */
-/* Why the store's own files are gone and cannot be written again; newly allocated, NULL: they are
- * there. Any thread. */
+/* Returns the absolute path of the store's directory. */
+const char *qfs_store_dir(const QfsStore *store);
+/* Returns the absolute path of a node's directory. Nodes are numbered from 1. */
+const char *qfs_store_node_dir(const QfsStore *store, guint node);
+/* Returns the text of store.conf as a newly allocated string, for the copies in the node
+ * directories. */
+char *qfs_store_describe(const QfsStore *store);
+/* Returns a newly allocated message that says why the missing store.conf or lock file cannot be
+ * recreated, or NULL if both exist. Any thread may call this. */
 char *qfs_store_fault(const QfsStore *store);
 
-/* The store serves: store.conf says so durably, with the places of the nodes as they are (D3), and
- * the N and K that are wanted. Replicas that were moved are removed from where they were. */
+/* Durably marks the store as ready in store.conf, with the current node directories and the
+ * requested numbers of nodes and replicas. Then deletes moved replicas from their old
+ * directories. */
 gboolean qfs_store_ready(QfsStore *store, GError **error);
-/* Nodes above N hold nothing any more: store.conf forgets them. Any thread, one at a time. */
+/* Removes the surplus nodes from store.conf after a resize has deleted their replicas. Any
+ * thread may call this, one at a time. */
 gboolean qfs_store_resized(QfsStore *store, GError **error);
 
-/* Wall clock, as noted by the latter, in the file `scrubbed`: when the last scrub ended; 0: none
- * did, or it is not known. */
+/* Returns the wall-clock time in milliseconds at which the last scrub ended, as recorded in the
+ * file `scrubbed`. Returns 0 if no scrub has ended or the time is unknown. */
 gint64 qfs_store_scrubbed_ms(const QfsStore *store);
-void qfs_store_note_scrub(const QfsStore *store); /* one has ended now. Any thread, one at a time */
+/* Records that a scrub has just ended. Any thread may call this, one at a time. */
+void qfs_store_note_scrub(const QfsStore *store);
 
-/* Nodes were given up, and data may have been lost for good with them: store.conf says so until
- * somebody has seen it. Any thread. */
+/* Records in store.conf that the eviction of `nodes` may have lost data permanently. The record
+ * stays until the operator dismisses it. Any thread may call this. */
 void qfs_store_note_loss(QfsStore *store, QfsNodeSet nodes);
+/* Removes the record of a possible data loss from store.conf. Any thread may call this. */
 gboolean qfs_store_forget_loss(QfsStore *store, GError **error);
-/* All those nodes, and when the first of them was given up (wall clock); 0: none. Any thread, never
- * blocks. */
+/* Returns the evicted nodes with which data may have been lost, or 0. Sets *out_ms to the
+ * wall-clock time of the first such eviction. Any thread may call this, and it never blocks. */
 QfsNodeSet qfs_store_loss(const QfsStore *store, gint64 *out_ms);
 
-/* Gives the lock back. A new store that never became ready is removed (D2). Accepts NULL. No file
- * of a node may be open. */
+/* Releases the lock and frees the store. A new store that never became ready is deleted. All
+ * files of the nodes must already be closed. Accepts NULL. */
 void qfs_store_close(QfsStore *store);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsStore, qfs_store_close)
 

@@ -1,4 +1,4 @@
-/* store_conf.c - see store_conf.h. */
+/* store_conf.c - reads and writes store.conf and its copies in the node directories. */
 #include "cluster/replicas/runtime/store_conf.h"
 #include "storage/files/plain_file.h"
 #include "storage/replica.h"
@@ -11,7 +11,8 @@
 
 #define GROUP "store"
 #define COPY "replica.conf"
-#define CONF_BYTES_MAX (1 << 20) /* a path for each node */
+/* Size limit for store.conf, which is large enough for one path per node. */
+#define CONF_BYTES_MAX (1 << 20)
 
 static char *conf_path(const char *dir) {
   return g_build_filename(dir, "store.conf", NULL);
@@ -23,8 +24,9 @@ void qfs_store_conf_clear(QfsStoreConf *conf) {
   g_clear_pointer(&conf->directory, g_free);
 }
 
-/* A copy gets another inode; on another disk it may get the same number, but hardly at the same
- * time. NULL: there is nothing. */
+/* Returns a string with the device, inode and creation time of `dir`, or NULL if it does not
+ * exist. A copy on another disk may get the same inode number, but is very unlikely to get the
+ * same creation time. */
 static char *identify(const char *dir) {
   struct statx st;
   if (statx(AT_FDCWD, dir, 0, STATX_INO | STATX_BTIME, &st) != 0)
@@ -34,14 +36,14 @@ static char *identify(const char *dir) {
                          st.stx_btime.tv_nsec);
 }
 
-/* A number in [1, max], else 0. */
+/* Returns the number stored under `name` if it is between 1 and `max`, and otherwise 0. */
 static guint read_number(GKeyFile *file, const char *name, guint max) {
   const guint64 number = g_key_file_get_uint64(file, GROUP, name, NULL);
   return number <= max ? (guint)number : 0;
 }
 
-/* A key file is UTF-8, a path may be anything. Ours begin with / or ./ and not with a space, so
- * that the key file's escapes are C's. */
+/* Reads a path, which may contain any bytes although a key file is UTF-8. The paths here begin
+ * with / or ./ and never with a space, so the key file's escapes are the same as C's. */
 static char *read_path(GKeyFile *file, const char *name) {
   g_autofree char *escaped = g_key_file_get_value(file, GROUP, name, NULL);
   return escaped != NULL ? g_strcompress(escaped) : NULL;
@@ -55,24 +57,24 @@ static void write_path(GKeyFile *file, const char *name, const char *path) {
     g_key_file_set_value(file, GROUP, name, escaped);
 }
 
-/* May `dir` be a copy of the store that was noted to be in `noted`? */
+/* Returns TRUE if `dir` may be a copy of the store that store.conf locates in `noted`. */
 static gboolean find_moved(GKeyFile *file, const char *dir, const char *noted) {
   char *real = realpath(dir, NULL);
-  /* an older version noted nothing */
+  /* Older versions of quorumfs did not record the directory. */
   const gboolean is_there = noted == NULL || g_strcmp0(real, noted) == 0;
   free(real);
   if (is_there)
     return FALSE;
   g_autofree char *noted_identity = g_key_file_get_string(file, GROUP, "identity", NULL);
   g_autofree char *identity = identify(dir);
-  /* a copy may have taken the place of the original */
+  /* The original may have been moved here, with a copy taking its old place. */
   g_autofree char *identity_there = identify(noted);
   return g_strcmp0(identity, noted_identity) != 0 ||
          (identity_there != NULL && g_strcmp0(identity_there, identity) != 0);
 }
 
-/* Below the store a node's path is written relative to it, so that it is right when all is moved or
- * copied. */
+/* Reads a node's directory. One inside the store is stored as a relative path, so that it stays
+ * correct when the whole store is moved or copied. */
 static char *read_node_dir(GKeyFile *file, const char *name, const char *dir) {
   g_autofree char *path = read_path(file, name);
   return path != NULL && g_str_has_prefix(path, "./") ? g_build_filename(dir, path + 2, NULL)
@@ -182,7 +184,7 @@ char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf) {
   return g_key_file_to_data(file, NULL, NULL);
 }
 
-/* Does nothing when the file already says so. */
+/* Replaces the file with `text`, unless it already has exactly that content. */
 static gboolean write_file(const char *path, const char *text, GError **error) {
   g_autofree char *stored = qfs_plain_read(path, CONF_BYTES_MAX);
   return g_strcmp0(stored, text) == 0 ||

@@ -1,33 +1,37 @@
-/* store_conf.h - the file `store.conf` of a store: what it is, before any replica is opened.
+/* store_conf.h - the file `store.conf`, which describes a store before any replica is opened.
  *
- * A GLib key file with one group:
- *     [store]
- *     format=1                     this layout; a higher number is refused
- *     uuid=...                     identity of the store
- *     nodes=5                      as asked for last: data may still move
- *     replicas=3
- *     places=7                     while it does: nodes that may hold something, if more than
- *                                  `nodes`
- *     state=creating | ready       creating: nothing was ever acknowledged, so it may be made anew
- *     directory=/srv/kv            where the store was when this was written, without symbolic
- *                                  links
- *     identity=8:1 1234 17000.5    device, inode and time of birth of that directory
- *     given_up=7                   nodes (bit i-1: node i) with which data may have been lost for
- *                                  good, until somebody has seen that
- *     given_up_ms=1766480000000    ... and when the first of them was given up
- *     node2=/disk2/qfs             only for nodes that are not in their default place, `node-I`;
- *                                  ./NAME below the store
+ * The file is a GLib key file with one group:
  *
- * A path that is not UTF-8 has \ooo for each byte that is not ASCII.
+ *   [store]
+ *   format=1                   version of this layout; a higher number is refused
+ *   uuid=...                   identity of the store
+ *   nodes=5                    number of nodes last requested; data may still be moving
+ *   replicas=3                 number of replicas per key last requested
+ *   places=7                   number of nodes that may hold data, if more than `nodes`
+ *   state=creating | ready     `creating`: no write was acknowledged, so it may be recreated
+ *   directory=/srv/kv          real path of the store when this file was written
+ *   identity=8:1 1234 17000.5  device, inode and creation time of that directory
+ *   given_up=7                 evicted nodes (bit i-1 is node i) with which data may have
+ *                              been lost; kept until the operator dismisses the warning
+ *   given_up_ms=1766480000000  time of the first of these evictions
+ *   node2=/disk2/qfs           directory of a node, unless it is the default `node-I`;
+ *                              written as ./NAME if it is inside the store
  *
- * A copy of the store is told from the original by `directory` and `identity`: both are others. If
- * only one is, the store was moved, has several names, or its disk has got another device number.
+ * In a path that is not valid UTF-8, each non-ASCII byte is written as \ooo.
  *
- * Replaced as a whole: written beside, synced, renamed, directory synced.
+ * A copy of the store differs from the original in both `directory` and `identity`. If only one
+ * of them differs, the store was moved, is reachable by several paths, or its disk has a new
+ * device number.
  *
- * `replica.conf` beside each replica is a copy, as of the last time that the replica was opened:
- * any node leads to the others when the store's directory is lost (store_recovery.h).
- * Threading: the functions are pure apart from the file. Errors: QFS_ENGINE_ERROR, one line.
+ * The file is replaced atomically: a temporary file is written, synced and renamed, and then the
+ * directory is synced.
+ *
+ * Each node's directory has a copy named `replica.conf`, which is updated whenever the replica
+ * is opened. If the store's directory is lost, any one node therefore leads to the others
+ * (store_recovery.h).
+ *
+ * Threading: the functions keep no state, and they block on file access. Errors:
+ * QFS_ENGINE_ERROR, with a one-line message.
  */
 #pragma once
 
@@ -40,34 +44,44 @@ G_BEGIN_DECLS
 typedef struct {
   char uuid[37];
   guint nodes, replicas;
-  guint places; /* never less than nodes */
+  guint places; /* Number of nodes that may hold data. Never less than `nodes`. */
   gboolean creating;
-  QfsNodeSet given_up; /* with data that may have been lost; 0: none, or somebody has seen it */
-  gint64 given_up_ms;  /* wall clock */
-  char *node_dirs[QFS_NODES_MAX]; /* absolute; NULL: default */
-  char *directory; /* set by reading: where the store was; NULL: an older version did not note it */
-  /* set by reading: this may be a copy of the store that was there, or it was moved */
+  /* Evicted nodes with which data may have been lost, or 0 if there are none or the operator has
+   * dismissed the warning. */
+  QfsNodeSet given_up;
+  gint64 given_up_ms; /* Wall-clock time of the first eviction that may have lost data. */
+  char *node_dirs[QFS_NODES_MAX]; /* Absolute directory of each node, or NULL for the default. */
+  /* Directory of the store when the file was written, or NULL if an older version did not record
+   * it. Set only by reading. */
+  char *directory;
+  /* TRUE if the store was moved, or may be a copy of the store in `directory`. Set only by
+   * reading. */
   gboolean is_moved;
 } QfsStoreConf;
 
+/* Frees the strings in `conf`. */
 void qfs_store_conf_clear(QfsStoreConf *conf);
 
-/* TRUE with *out_found FALSE: there is no such file. *out is set only when it was found. */
+/* Reads the store.conf in `dir`. If the file does not exist, returns TRUE with *out_found set to
+ * FALSE and leaves *out unchanged. */
 gboolean qfs_store_conf_read(const char *dir, QfsStoreConf *out, gboolean *out_found,
                              GError **error);
-/* Notes that the store is in `dir`, too. Durable when it returns TRUE; does nothing when the file
- * already says so. */
+/* Writes the store.conf in `dir` and records `dir` as the store's location. The file is durable
+ * when this returns TRUE. An unchanged file is not rewritten. */
 gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error);
 
-/* The text of the file, newly allocated; and the other way round: FALSE where it is damaged. */
+/* Returns the text of store.conf for the store in `dir`, newly allocated. */
 char *qfs_store_conf_to_text(const char *dir, const QfsStoreConf *conf);
+/* Parses the text of a store.conf. Returns FALSE and sets `error` if it is damaged or has a
+ * newer format. */
 gboolean qfs_store_conf_from_text(const char *dir, const char *text, QfsStoreConf *out,
                                   GError **error);
 
-/* The copy beside the replica in `node_dir`, of the store in `dir`. FALSE: there is none that can
- * be read. */
+/* Reads the copy of store.conf in node_dir, for the store in `dir`. Returns FALSE if there is no
+ * readable copy. */
 gboolean qfs_store_conf_read_copy(const char *dir, const char *node_dir, QfsStoreConf *out);
-/* Where it fails there is no copy, or an older one. */
+/* Writes `text` as the copy of store.conf in node_dir. Errors are ignored and leave an older
+ * copy or none. */
 void qfs_store_conf_write_copy(const char *node_dir, const char *text);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* store_guard.c - see store_guard.h. Fields say what guards them. */
+/* store_guard.c - implements the thread that recreates a store's lock file and store.conf. Each
+ * shared field names the lock that guards it. */
 #include "cluster/replicas/runtime/store_guard.h"
 
 #include "cluster/replicas/runtime/thread_exit.h"
@@ -17,11 +18,13 @@ struct QfsStoreKeeper {
   QfsEnded ended;
   GMutex lock;
   GCond wake;
-  gboolean quit; /* lock */
-  char *conf;    /* lock: text of store.conf */
-  char *fault;   /* lock */
-  int own_lock;  /* lock: taken in place of the lost one; -1: none */
-  dev_t device;  /* the thread's: of the lock that the store has */
+  gboolean quit; /* Guarded by `lock`. */
+  char *conf;    /* Text of store.conf. Guarded by `lock`. */
+  char *fault;   /* Reason why the missing files cannot be recreated, or NULL. Guarded by `lock`. */
+  /* Descriptor of the lock file that replaced a lost one, or -1. Guarded by `lock`. */
+  int own_lock;
+  /* Device and inode of the lock file that the store holds. Only the guard's thread uses them. */
+  dev_t device;
   ino_t inode;
 };
 
@@ -35,7 +38,8 @@ static gboolean has_lock(const QfsStoreKeeper *self, const char *path) {
   return stat(path, &st) == 0 && st.st_dev == self->device && st.st_ino == self->inode;
 }
 
-/* NULL: taken. */
+/* Creates and locks a new lock file. Returns NULL on success, or a newly allocated error
+ * message. */
 static char *take_lock(QfsStoreKeeper *self, const char *path) {
   QfsLockFile file;
   struct stat st;
@@ -70,7 +74,8 @@ static gboolean write_conf(QfsStoreKeeper *self, GError **error) {
   return ok;
 }
 
-/* Why files are missing; NULL: none is, or not any more. */
+/* Recreates the lock file and store.conf if they are missing. Returns NULL if both exist
+ * afterwards, or a newly allocated error message. */
 static char *look(QfsStoreKeeper *self) {
   g_autofree char *conf = g_build_filename(self->dir, "store.conf", NULL),
                   *lock = g_build_filename(self->dir, "lock", NULL);
@@ -161,10 +166,10 @@ void qfs_store_keeper_free(QfsStoreKeeper *self) {
       qfs_ended_wait(&self->ended, g_get_monotonic_time() + STOP_PATIENCE_US);
   if (fd >= 0)
     close(fd);
-  if (!has_ended) /* it will use all this when the disk answers */
+  if (!has_ended) /* The thread is blocked on the disk and will use this memory when it resumes. */
     return;
   g_thread_join(self->thread);
-  if (self->own_lock >= 0) /* taken in the last moment */
+  if (self->own_lock >= 0) /* The thread may have taken a new lock just before it exited. */
     close(self->own_lock);
   qfs_ended_clear(&self->ended);
   g_mutex_clear(&self->lock);

@@ -1,11 +1,16 @@
-/* store_guard.h - writes the store's own files again when they are gone while the store is in use.
+/* store_guard.h - recreates a store's `store.conf` and `lock` if they disappear while it is in
+ * use.
  *
- * The store's directory may lie on a disk that dies, or be removed by mistake, while a majority of
- * the nodes is elsewhere. The next mount needs `store.conf`, and `lock` keeps a second one out.
+ * The store's directory may be on a disk that fails, or may be deleted by mistake, while a
+ * majority of the nodes is elsewhere. The next mount needs `store.conf`, and `lock` prevents a
+ * second mount.
  *
- * Owns: a thread, which alone touches these files, for their disk may hang; the lock that it takes
- * in place of a lost one. A missing directory is not made: it may be on a disk that is not mounted.
- * Threading: any thread, but for new and free.
+ * The guard checks the files on its own thread, because their disk may hang. It owns the lock
+ * that it takes in place of a lost one. It never creates a missing directory, which may be on a
+ * disk that is not mounted.
+ *
+ * Threading: only the owner may call new and free, and any thread may call the other functions.
+ * Failures are logged and are available from qfs_store_keeper_fault.
  */
 #pragma once
 
@@ -15,12 +20,16 @@ G_BEGIN_DECLS
 
 typedef struct QfsStoreKeeper QfsStoreKeeper;
 
-/* `lock_fd`: the store's lock, which stays the caller's. */
+/* Starts guarding the store in `dir`. lock_fd is the store's open lock file, which the caller
+ * continues to own. */
 QfsStoreKeeper *qfs_store_keeper_new(const char *dir, int lock_fd, const QfsStoreConf *conf);
+/* Sets the contents with which a missing store.conf is recreated. */
 void qfs_store_keeper_set_conf(QfsStoreKeeper *keeper, const QfsStoreConf *conf);
-/* Why files are missing, newly allocated; NULL: none is. */
+/* Returns a newly allocated message that says why the missing files cannot be recreated, or NULL
+ * if none is missing. */
 char *qfs_store_keeper_fault(QfsStoreKeeper *keeper);
-/* Accepts NULL. Where the disk hangs the thread is left to itself. */
+/* Stops and frees the guard. If its thread is blocked on the disk for two seconds, the thread is
+ * abandoned. Accepts NULL. */
 void qfs_store_keeper_free(QfsStoreKeeper *keeper);
 
 G_END_DECLS

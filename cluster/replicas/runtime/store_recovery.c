@@ -1,4 +1,5 @@
-/* store_recovery.c - see store_recovery.h. */
+/* store_recovery.c - reconstructs a lost store.conf from the replicas and the copies of
+ * store.conf next to them. */
 #include "cluster/replicas/runtime/store_recovery.h"
 
 #include "storage/label.h"
@@ -16,14 +17,19 @@ gboolean qfs_holds_replica(const char *node_dir) {
   return g_file_test(path, G_FILE_TEST_EXISTS);
 }
 
-/* ---- where the nodes are ---- */
+/* ---- Locating the nodes ---- */
 
 typedef struct {
-  char *at[QFS_NODES_MAX];      /* NULL: in its usual place */
-  char *refused[QFS_NODES_MAX]; /* where a copy of the store must not look by itself (store.h D4) */
-  gboolean read[QFS_NODES_MAX]; /* its copy of store.conf is known */
-  guint nodes, replicas;        /* as told last; 0: by nobody */
-  char *moved_from;             /* NULL: the store was here */
+  char *at[QFS_NODES_MAX]; /* Directory of each node, or NULL for the default. */
+  /* Node directories that are not used unless the user names them, because this store may be a
+   * copy and they may belong to the original. */
+  char *refused[QFS_NODES_MAX];
+  gboolean read[QFS_NODES_MAX]; /* TRUE for each node whose copy of store.conf has been read. */
+  /* Numbers of nodes and replicas from the last copy of store.conf that was read, or 0 if none
+   * was. */
+  guint nodes, replicas;
+  /* Previous directory of the store, or NULL if it has not been moved or copied. */
+  char *moved_from;
 } Places;
 
 static void places_clear(Places *places) {
@@ -39,7 +45,8 @@ static char *place_of(const Places *places, const char *dir, guint i) {
   return places->at[i] != NULL ? g_strdup(places->at[i]) : qfs_usual_node_dir(dir, i + 1);
 }
 
-/* The copy may be old: by now another store's node may be there. */
+/* Returns FALSE if the directory that `copy` gives for node i+1 holds some other replica. The
+ * copy of store.conf may be outdated, and another store may use the directory now. */
 static gboolean may_be_there(const QfsStoreConf *copy, guint i) {
   QfsReplicaLabel label;
   return !qfs_holds_replica(copy->node_dirs[i]) ||
@@ -84,15 +91,16 @@ static void find_places(Places *places, const char *dir, char *const *named) {
       continue;
     take_copy(places, dir, &copy);
     qfs_store_conf_clear(&copy);
-    i = G_MAXUINT; /* it may have led to nodes that were passed */
+    /* Restart the loop, because this copy may have located nodes that were already skipped. */
+    i = G_MAXUINT;
   }
 }
 
-/* ---- what the store is ---- */
+/* ---- Identifying the store ---- */
 
 typedef struct {
   guint found, agreeing, places;
-  QfsView *view; /* of the greatest epoch; NULL: no replica has one */
+  QfsView *view; /* The view with the highest epoch, or NULL if no replica has a view. */
 } Survey;
 
 static void survey_one(Survey *survey, const char *node_dir, guint node) {
@@ -114,7 +122,7 @@ static void survey_one(Survey *survey, const char *node_dir, guint node) {
   }
 }
 
-/* As -o takes them. */
+/* Returns the directories of the missing nodes in the syntax of mount options, newly allocated. */
 static char *name_missing(const Places *places) {
   GString *out = g_string_new(NULL);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
@@ -140,7 +148,8 @@ gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *
   *out_found = survey.found > 0;
   if (survey.found == 0)
     return TRUE;
-  /* With a copy of store.conf a few nodes are as good as they are with the file itself. */
+  /* A copy of store.conf is as good as the original, so with one, a minority of the nodes is
+   * enough. */
   const gboolean is_known = places.nodes != 0 && places.moved_from == NULL;
   if (view == NULL || (!is_known && survey.agreeing < view->nodes / 2 + 1)) {
     g_autofree char *missing = name_missing(&places);
@@ -182,7 +191,7 @@ gboolean qfs_store_probe(const char *dir, char *const *node_dirs, guint *out_nod
   return TRUE;
 }
 
-/* ---- a node of another store ---- */
+/* ---- Advice on a replica of another store ---- */
 
 char *qfs_store_lost_advice(const char *dir, const char *node_dir) {
   QfsStoreConf copy = {0};
@@ -190,7 +199,8 @@ char *qfs_store_lost_advice(const char *dir, const char *node_dir) {
     qfs_store_conf_clear(&copy);
     return g_strdup("name the directory of that store, or a new one, by store=DIR");
   }
-  /* The present store was made when that one's directory was lost. */
+  /* If the other store was in this same directory, the present store was created after that
+   * directory had been lost. */
   g_autofree char *there = g_steal_pointer(&copy.directory);
   const gboolean is_here = !copy.is_moved;
   qfs_store_conf_clear(&copy);

@@ -1,9 +1,11 @@
-/* store_recovery.h - a store whose store.conf is gone, perhaps with all of its directory: what its
- * nodes tell of it.
+/* store_recovery.h - recovers a store's configuration from its nodes when store.conf, or the
+ * whole store directory, is lost.
  *
- * Each node's copy of store.conf names the others, so that one node leads to all. Without such a
- * copy only a majority of the replicas tells what the store is. To be called while the store is
- * locked and none of its replicas is open; qfs_store_probe alone needs no lock.
+ * Each node's copy of store.conf names the other nodes, so one node leads to all. Without such a
+ * copy, a majority of the replicas is needed to identify the store.
+ *
+ * The caller must hold the store's lock and have no replica open. Only qfs_store_probe needs no
+ * lock. The functions block on file access and report errors as QFS_ENGINE_ERROR.
  */
 #pragma once
 
@@ -11,17 +13,20 @@
 
 G_BEGIN_DECLS
 
-/* Nodes are looked for where `named` has them (NULL: not named), in their usual places in `dir`,
- * and where these have others. *out_found FALSE: there is none. FALSE: there are too few; the error
- * names those that are missing. */
+/* Reconstructs the configuration of the store in `dir`. Looks for nodes in the directories in
+ * `named` (NULL where none is given), in the default directories, and wherever the copies of
+ * store.conf point. Sets *out_found to FALSE if no replica exists. If there are too few, returns
+ * FALSE with an error that names the missing nodes. */
 gboolean qfs_store_lost_find(const char *dir, char *const *named, QfsStoreConf *out,
                              gboolean *out_found, GError **error);
 
-/* How to mount the other store that the replica in `node_dir` belongs to, for the end of a message
- * of the store in `dir`; newly allocated. */
+/* Returns advice on how to mount the other store to which the replica in node_dir belongs. The
+ * newly allocated text is for the end of an error message about the store in `dir`. */
 char *qfs_store_lost_advice(const char *dir, const char *node_dir);
 
-char *qfs_usual_node_dir(const char *dir, guint node); /* newly allocated */
+/* Returns the default directory of `node` in the store `dir`, newly allocated. */
+char *qfs_usual_node_dir(const char *dir, guint node);
+/* Returns TRUE if node_dir contains a replica.db. */
 gboolean qfs_holds_replica(const char *node_dir);
 
 G_END_DECLS

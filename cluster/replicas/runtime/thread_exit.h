@@ -1,4 +1,10 @@
-/* thread_exit.h - whether a thread has come to its end: for waiting for threads that a disk may keep. */
+/* thread_exit.h - lets one thread wait, with a timeout, for another thread to exit.
+ *
+ * A thread that is blocked on a disk may never exit, so joining it directly could hang. The
+ * thread instead sets a flag as its last action, and the owner joins it only after seeing the
+ * flag. The flag is never reset. Setting it and waiting for it are thread-safe, and no function
+ * reports errors.
+ */
 #pragma once
 
 #include <glib.h>
@@ -9,7 +15,7 @@ G_BEGIN_DECLS
 typedef struct {
   pthread_mutex_t lock;
   pthread_cond_t told;
-  gboolean ended; /* lock */
+  gboolean ended; /* Guarded by `lock`. */
 } QfsEnded;
 
 static inline void qfs_ended_init(QfsEnded *self) {
@@ -27,7 +33,7 @@ static inline void qfs_ended_clear(QfsEnded *self) {
   pthread_mutex_destroy(&self->lock);
 }
 
-/* By the thread, as the last that it does. */
+/* Signals that the calling thread is exiting. This must be the thread's last action. */
 static inline void qfs_ended_tell(QfsEnded *self) {
   pthread_mutex_lock(&self->lock);
   self->ended = TRUE;
@@ -35,7 +41,8 @@ static inline void qfs_ended_tell(QfsEnded *self) {
   pthread_mutex_unlock(&self->lock);
 }
 
-/* FALSE: not by `until_us` (monotonic). */
+/* Waits until the thread signals its exit. Returns FALSE if it has not done so by the monotonic
+ * time until_us. */
 static inline gboolean qfs_ended_wait(QfsEnded *self, gint64 until_us) {
   const struct timespec until = {.tv_sec = until_us / G_USEC_PER_SEC,
                                  .tv_nsec = until_us % G_USEC_PER_SEC * 1000};

@@ -1,4 +1,4 @@
-/* channel.c - see channel.h. */
+/* channel.c - sends requests to .quorumfs/copy and validates the responses. See channel.h. */
 #include "fs/cli/copy/channel.h"
 
 #include <errno.h>
@@ -6,7 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FIRST_READ 8192 /* most answers fit; the kernel pins all pages that a read offers */
+/* Size of the first read of a response. Most responses fit, and it is kept small because the
+ * kernel pins every page of the read buffer. */
+#define FIRST_READ 8192
 
 G_DEFINE_QUARK(qfs_copy_error, qfs_copy_error)
 
@@ -25,7 +27,7 @@ static const char *explain(int code) {
     return "the file keeps changing";
   case ENOTCONN:
   case ECONNABORTED:
-  case ECANCELED: /* over io_uring */
+  case ECANCELED: /* With io_uring, the end of the connection is reported as ECANCELED. */
     return "its daemon is gone";
   case EHOSTDOWN:
     return "too few of its nodes, or of etcd's members, are up";
@@ -57,7 +59,7 @@ void copy_channel_close(CopyChannel *channel) {
   g_free(channel);
 }
 
-/* These return 0 or an errno. */
+/* The following send and receive functions return 0 or an errno value. */
 
 static int send_by_ioctl(int fd, const guint8 *bytes, gsize len) {
   QfsCopyAsk ask = {.len = (guint32)len};

@@ -1,7 +1,12 @@
-/* channel.h - the client's end of .quorumfs/copy (fs/util/copy_message.h).
+/* channel.h - the client side of .quorumfs/copy, whose messages are defined in
+ * fs/util/copy_message.h.
  *
- * Errors are in QFS_COPY_ERROR. Their code is an errno, and their message names the side.
- * Threading: one thread at a time per channel. Calls block.
+ * A channel is one open handle of that file and carries one request at a time.
+ *
+ * Errors: errors are in the domain QFS_COPY_ERROR. The error code is an errno value, and the
+ * message states whether the source or the target failed.
+ *
+ * Threading: only one thread at a time may use a channel. Calls block until the daemon responds.
  */
 #pragma once
 
@@ -14,13 +19,17 @@ GQuark qfs_copy_error_quark(void);
 
 typedef struct CopyChannel CopyChannel;
 
+/* Opens a channel to the store mounted at `mountpoint`. Only a channel opened with `is_target`
+ * can change the store. On failure, returns NULL and sets *error. */
 CopyChannel *copy_channel_open(const char *mountpoint, gboolean is_target, GError **error);
-void copy_channel_close(CopyChannel *channel); /* accepts NULL */
+void copy_channel_close(CopyChannel *channel); /* Closes and frees a channel. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyChannel, copy_channel_close)
 
-/* The answer, which has the shape that the verb promises. */
+/* Sends `request` and returns the response, which the caller frees. The response is checked to
+ * contain the fields that the request's verb requires. On failure, returns NULL and sets *error. */
 QfsCopyMessage *copy_channel_call(CopyChannel *channel, QfsCopyMessage request, GError **error);
-/* QFS_COPY_GET or QFS_COPY_LOOK. *out is NULL if there is no such file. */
+/* Fetches the record of `key` with `verb`, which is QFS_COPY_GET or QFS_COPY_LOOK. *out receives
+ * a new reference, or NULL if the file does not exist. */
 gboolean copy_channel_get(CopyChannel *channel, QfsCopyVerb verb, const char *key, QfsRecord **out,
                           GError **error);
 

@@ -1,4 +1,5 @@
-/* command.c - quorumfs copy: arguments, progress and the summary. fs/copy does the work. */
+/* command.c - the `quorumfs copy` command: argument handling, the progress display and the
+ * summary. The copy itself is declared in copy.h. */
 #include "fs/cli/copy/copy.h"
 #include "fs/cli/copy/endpoint.h"
 
@@ -7,7 +8,7 @@
 
 static char *size_text(const QfsCopyCounts *counts) {
   g_autofree char *size = g_format_size_full(counts->of[QFS_COPY_BYTES], G_FORMAT_SIZE_IEC_UNITS);
-  return g_str_to_ascii(size, "C"); /* GLib's has a no-break space */
+  return g_str_to_ascii(size, "C"); /* GLib's text contains a no-break space. */
 }
 
 static void draw_progress(const QfsCopyCounts *counts) {
@@ -61,7 +62,8 @@ static gboolean is_same(const char *a, const char *b) {
                                first.st_dev == second.st_dev && first.st_ino == second.st_ino);
 }
 
-/* The copy would copy itself for ever. */
+/* Returns TRUE if the target store's directory is inside the source mount, in which case the
+ * copy would endlessly copy its own output. */
 static gboolean lies_in(const CopySide *target, const CopySide *source) {
   if (target->store == NULL || source->mountpoint == NULL)
     return FALSE;

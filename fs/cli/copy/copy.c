@@ -1,11 +1,11 @@
-/* copy.c - see copy.h: the phases of a copy. */
+/* copy.c - runs the phases of a copy in order. See copy.h. */
 #include "fs/cli/copy/copy_private.h"
 
 static gint deepest_first(gconstpointer a, gconstpointer b) {
   return (gint)(*(CopyEntry *const *)b)->depth - (gint)(*(CopyEntry *const *)a)->depth;
 }
 
-/* One level of the tree after the other. */
+/* Runs `task` on the deferred entries one tree level at a time, starting with the deepest level. */
 static void run_bottom_up(Copy *copy, CopyLater later, CopyTask task) {
   GPtrArray *entries = copy->later[later];
   g_ptr_array_sort(entries, deepest_first);
@@ -40,7 +40,8 @@ gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts) {
   copy_push_links(copy, copy->later[COPY_LATER_LINK]);
   copy_wait(copy);
   run_once(copy, sync_target);
-  /* A raised floor tells later runs that all below it is done. That has to be true and stable. */
+  /* A raised floor makes later runs assume that everything below it is done. Floors are
+   * therefore raised only if nothing failed, and only after the target was synced. */
   if (copy->counts.of[QFS_COPY_FAILED] == 0) {
     run_bottom_up(copy, COPY_LATER_FLOOR, copy_raise_floor);
     run_once(copy, sync_target);

@@ -1,15 +1,20 @@
-/* copy.h - merges all that one mounted store has into another one.
+/* copy.h - merges the entire contents of one mounted store into another.
  *
- *  P1. Of two versions of a name the newer one stays, with its timestamp and attributes. A
- *      tombstone is a version.
- *  P2. A value appears at the target in one step.
- *  P3. The copy keeps no state of its own. It compares the listings of both sides, so it can be
- *      killed at any moment and run again.
- *  P4. Floors (files.h F4) count on both sides. The side with the higher floor on a path has
- *      replaced or moved a directory there. So the other side's versions up to that floor count as
- *      deleted.
+ * The copy follows these rules:
  *
- * Threading: blocks, and runs threads of its own.
+ *  P1. When both stores have a version of a name, the newer version is kept, with its timestamp
+ *      and attributes. A tombstone counts as a version.
+ *  P2. A value appears at the target atomically.
+ *  P3. The copy keeps no state of its own. It compares the listings of both stores, so it can be
+ *      killed at any time and run again.
+ *  P4. The floors of both stores apply (a floor is the timestamp up to which everything below a
+ *      directory counts as deleted; see F4 in files.h). The store with the higher floor on a
+ *      path has replaced or moved a directory there, so the other store's versions up to that
+ *      floor count as deleted.
+ *
+ * Errors: each failure is reported through the `failed` callback.
+ *
+ * Threading: qfs_copy blocks and starts its own worker threads.
  */
 #pragma once
 
@@ -18,12 +23,12 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_COPY_COPIED,     /* names, of any kind */
-  QFS_COPY_TOMBSTONES, /* that were copied */
-  QFS_COPY_UNCHANGED,  /* names and tombstones that the target had already */
-  QFS_COPY_SUPERSEDED, /* ... for which it has something newer */
+  QFS_COPY_COPIED,     /* Names copied, of any file type. */
+  QFS_COPY_TOMBSTONES, /* Tombstones copied. */
+  QFS_COPY_UNCHANGED,  /* Names and tombstones that the target already had. */
+  QFS_COPY_SUPERSEDED, /* Names and tombstones for which the target has a newer version. */
   QFS_COPY_FAILED,
-  QFS_COPY_BYTES, /* of values that were sent, without holes */
+  QFS_COPY_BYTES, /* Bytes of values sent, not counting holes. */
   QFS_COPY_COUNTS
 } QfsCopyCount;
 
@@ -32,16 +37,20 @@ typedef struct {
 } QfsCopyCounts;
 
 typedef struct {
-  const char *source, *target; /* mountpoints */
-  /* Called by any thread, one call at a time. `progress`: five times a second; may be NULL. */
+  const char *source, *target; /* Mount points of the two stores. */
+  /* The callbacks may run on any thread, but never concurrently. `progress` is called five times
+   * per second and may be NULL. */
   void (*progress)(const QfsCopyCounts *counts);
   void (*failed)(const char *path, const GError *error);
-  /* A file of the source is not copied, because the target deleted it later. May be NULL. */
+  /* Reports a source file that is not copied because the target has a newer deletion of it. May
+   * be NULL. */
   void (*left_out)(const char *path);
 } QfsCopyConfig;
 
-/* TRUE: it went through everything, and the result is on stable storage; single names may have
- * failed. FALSE: a failure that concerns a whole store has stopped it, and was told. */
+/* Copies the source store into the target store. Returns TRUE if the whole tree was processed
+ * and the result is on stable storage; individual names may still have failed. Returns FALSE if
+ * a failure that affects a whole store stopped the copy. That failure has been reported through
+ * config->failed. */
 gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts);
 
 G_END_DECLS

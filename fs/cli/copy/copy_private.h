@@ -1,4 +1,9 @@
-/* copy_private.h - what the files of fs/copy share. Each part uses only those above it. */
+/* copy_private.h - declarations shared by the files that implement `quorumfs copy`.
+ *
+ * Each section below uses only the sections above it. A function that takes a GError returns
+ * FALSE or NULL on failure and sets an error in QFS_COPY_ERROR. A function that takes a
+ * CopyWorker runs on that worker's thread and blocks on its channels.
+ */
 #pragma once
 
 #include "cluster/files/files.h"
@@ -10,44 +15,55 @@ G_BEGIN_DECLS
 
 /* ---- entry.c ---- */
 
-/* One name, and what both sides have there. One task at a time changes it; of a
- * directory whose entries are under way only `is_deleted` and the next page change. */
+/* One name in the tree, with the versions that the source and the target have of it. Only one
+ * task at a time modifies an entry. While the children of a directory are being processed, only
+ * the directory's `is_deleted` and `after` fields change. */
 typedef struct CopyEntry CopyEntry;
 struct CopyEntry {
   gatomicrefcount refs;
-  CopyEntry *parent; /* NULL: it is the root */
+  CopyEntry *parent; /* Parent directory; NULL for the root. */
   guint depth;
-  char *key;            /* at the target */
-  QfsRecord *source;    /* as listed */
-  QfsRecord *target;    /* as last seen; NULL: nothing */
-  CopyEntry *next_link; /* another name of the same file at the source; borrowed */
+  char *key;            /* Key of this name in the target store. */
+  QfsRecord *source;    /* The source's version, as the listing returned it. */
+  QfsRecord *target;    /* The target's version when last seen; NULL if it has none. */
+  CopyEntry *next_link; /* Next hard link to the same source file; borrowed. */
 
-  /* Of a directory. */
-  guint64 source_floor, target_floor; /* the highest ones on its path, before the copy */
-  gboolean is_new;                    /* the target had no entries there */
-  gint is_deleted;                    /* atomic: the target has only a tombstone of it */
-  char *after;                        /* the next page begins after this name */
+  /* The remaining fields are used for directories only. */
+  /* In each store, the highest floor on the path to this directory before the copy. */
+  guint64 source_floor, target_floor;
+  gboolean is_new; /* The target had no entries under this name. */
+  gint is_deleted; /* Atomic. Set while the target has only a tombstone of this directory. */
+  char *after;     /* The next page of the listing starts after this name. */
 };
 
-/* References its arguments; `parent` and `target` may be NULL. */
+/* Creates an entry for the name of `source` in the directory `parent`. The caller keeps its
+ * references to the arguments. `parent` and `target` may be NULL. */
 CopyEntry *copy_entry_new(CopyEntry *parent, const QfsRecord *source, const QfsRecord *target);
+/* Adds a reference to `entry` and returns it. Accepts NULL. */
 CopyEntry *copy_entry_ref(CopyEntry *entry);
-void copy_entry_unref(CopyEntry *entry); /* accepts NULL */
+void copy_entry_unref(CopyEntry *entry); /* Drops a reference to `entry`. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyEntry, copy_entry_unref)
+/* Records `target`, which may be NULL, as the target store's current version of the entry. */
 void copy_entry_saw(CopyEntry *entry, const QfsRecord *target);
-char *copy_entry_path(const CopyEntry *entry); /* "" for the root; newly allocated */
-/* P4. Does a version of the target in this directory count as deleted? */
+/* Returns the entry's path relative to the mount point ("" for the root), newly allocated. */
+char *copy_entry_path(const CopyEntry *entry);
+/* Returns TRUE if the target's version `target`, which is in directory `dir`, counts as deleted.
+ * That is the case if the source has the higher floor on this path and the version is older than
+ * that floor. */
 gboolean copy_is_outdated(const CopyEntry *dir, const QfsRecord *target);
-/* P1, P4. `source` as the target is to get it, a private copy; NULL: the target's version stays. */
+/* Decides by timestamps and floors whether the source's version `source` replaces the target's
+ * version. If so, returns a private copy of `source` in the form in which the target must store
+ * it. Returns NULL if the target's version is kept. */
 QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source);
-/* QFS_COPY_UNCHANGED or QFS_COPY_SUPERSEDED. */
+/* Returns the reason why `source` is not copied: QFS_COPY_UNCHANGED if the target already has
+ * this version, and otherwise QFS_COPY_SUPERSEDED. */
 QfsCopyCount copy_entry_why_not(const CopyEntry *entry, const QfsRecord *source);
 
 /* ---- workers.c ---- */
 
 #define COPY_WORKERS 16
 
-/* Work that waits until the walk of the tree is over, in this order. */
+/* Kinds of work that are deferred until the tree walk has finished. They run in this order. */
 typedef enum { COPY_LATER_REMOVE, COPY_LATER_LINK, COPY_LATER_FLOOR, COPY_LATERS } CopyLater;
 
 typedef struct Copy Copy;
@@ -60,55 +76,74 @@ typedef struct {
 struct Copy {
   const QfsCopyConfig *config;
   CopyWorker workers[COPY_WORKERS];
-  GMutex lock; /* protects what follows */
+  GMutex lock; /* Protects all following fields. */
   GCond has_tasks, is_idle;
-  GQueue tasks;     /* the newest is taken first, so few pages are in memory */
-  guint unfinished; /* tasks that wait or run */
+  GQueue tasks; /* Pending tasks. The newest runs first, which keeps few listing pages in memory. */
+  guint unfinished; /* Number of queued or running tasks. */
   gboolean is_stopped, is_over;
   gint64 progress_due_us;
   QfsCopyCounts counts;
-  GPtrArray *later[COPY_LATERS]; /* CopyEntry */
+  GPtrArray *later[COPY_LATERS]; /* For each kind of deferred work, an array of CopyEntry. */
 };
 
-/* A task that fails with ESTALE or ETIMEDOUT runs again, a few times. */
+/* A unit of work for a worker thread. A task that fails with ESTALE or ETIMEDOUT is retried a
+ * few times. */
 typedef gboolean (*CopyTask)(CopyWorker *worker, CopyEntry *entry, GError **error);
 
+/* Opens the channels to both stores and starts the worker threads. `config` is borrowed. */
 Copy *copy_new(const QfsCopyConfig *config, GError **error);
+/* Stops and joins the worker threads, closes their channels and frees `copy`. */
 void copy_free(Copy *copy);
+/* Queues `task` for a worker thread and takes a reference to `entry`, which may be NULL. */
 void copy_push(Copy *copy, CopyTask task, CopyEntry *entry);
+/* Adds a reference to `entry` to the list of deferred work of the kind `later`. */
 void copy_postpone(Copy *copy, CopyLater later, CopyEntry *entry);
-/* Until all tasks are done. Then the caller may use `copy` without the lock. */
+/* Blocks until all tasks have finished, reporting progress periodically. Afterwards the caller
+ * may access `copy` without the lock. */
 void copy_wait(Copy *copy);
+/* Adds `n` to the statistic `count`. */
 void copy_count(Copy *copy, QfsCopyCount count, guint64 n);
-/* Call it when a file was handled as `count`. Tells the user if the target is left without it. */
+/* Notifies the user if a source file was skipped because the target has a newer deletion of it.
+ * Call this after each file, with the outcome in `count`. */
 void copy_tell_if_left_out(Copy *copy, const CopyEntry *entry, QfsCopyCount count);
 
-/* ---- transfer.c: these keep entry->target current ---- */
+/* ---- transfer.c (these functions keep entry->target up to date) ---- */
 
-/* Imports a version that has no chunks. *out_count (may be NULL): what that counts as. */
+/* Imports a version that has no chunks into the target store. *out_count receives the statistic
+ * that the outcome belongs to; `out_count` may be NULL. */
 gboolean copy_import(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
                      QfsCopyCount *out_count, GError **error);
-/* Imports `source`, which is no directory, if it wins. A value is the one that the worker's last
- * GET at the source returned. */
+/* Imports `source`, which must not be a directory, if it wins over the target's version. If
+ * `source` is a regular file, it must be the record that the worker's most recent QFS_COPY_GET
+ * at the source returned. */
 gboolean copy_transfer(CopyWorker *worker, CopyEntry *entry, const QfsRecord *source,
                        QfsCopyCount *out_count, GError **error);
-/* Deletes what is older than `version`, whose timestamp is above 0. */
+/* Deletes the target's version of the entry if it is older than `version`. The timestamp of
+ * `version` must be greater than 0. */
 gboolean copy_make_way(CopyWorker *worker, CopyEntry *entry, const QfsRecord *version,
                        GError **error);
-/* Makes `entry` another name of the target's file at `first`, if `source` wins there. */
+/* Makes `entry` a hard link to the target's file at `first`, provided that `source` wins over
+ * the target's version of `entry`. */
 gboolean copy_link(CopyWorker *worker, CopyEntry *entry, const CopyEntry *first,
                    const QfsRecord *source, QfsCopyCount *out_count, GError **error);
-/* If entry->target is a hard link, it becomes the file behind it. */
+/* If entry->target is a hard link, replaces it with the record of the file that the link refers
+ * to. */
 gboolean copy_follow_target(CopyWorker *worker, CopyEntry *entry, GError **error);
 
 /* ---- tasks: tree.c, links.c ---- */
 
+/* Copies the attributes of the root directory and starts the tree walk. */
 gboolean copy_root(CopyWorker *worker, CopyEntry *unused, GError **error);
+/* Removes a target directory that the source has deleted or replaced with a file, and copies
+ * that file. */
 gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **error);
+/* Raises the floor of a target directory to the floor that the source has for it. */
 gboolean copy_raise_floor(CopyWorker *worker, CopyEntry *entry, GError **error);
-/* The source has a hard link. Deletes the target's, if that is older and names another file. */
+/* For a name that is a hard link in the source, deletes the target's hard link of that name if
+ * it is older and refers to a different file. */
 gboolean copy_free_name(CopyWorker *worker, CopyEntry *entry, GError **error);
-/* Pushes one task for each file that the hard links in `entries` name. */
+/* Groups the hard links in `entries` by the file that they refer to, and queues one copy task
+ * for each file. */
 void copy_push_links(Copy *copy, GPtrArray *entries);
 
 G_END_DECLS

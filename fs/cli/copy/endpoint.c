@@ -1,4 +1,5 @@
-/* endpoint.c - see endpoint.h. */
+/* endpoint.c - interprets the SOURCE and TARGET arguments of `quorumfs copy` and mounts their
+ * stores. See endpoint.h. */
 #include "fs/cli/copy/endpoint.h"
 
 #include "fs/cli/copy/channel.h"
@@ -61,7 +62,8 @@ int copy_side_examine(CopySide *side, const char *argument) {
     return examine_mount(side, real);
   if (qfs_store_probe(real, NULL, &nodes, &replicas))
     return examine_options(side, store);
-  /* It may be a mountpoint on which nothing is mounted now: no store is made there unasked. */
+  /* The path may be a mount point on which nothing is mounted at present, so a store is created
+   * there only on explicit request. */
   cli_fail(CLI_CODE_NOT_MOUNTED,
            "copy: %s: neither a quorumfs mount nor a store that you may read%s%s", argument,
            side->is_target ? "; to make a new store there, write " : "",

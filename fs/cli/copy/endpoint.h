@@ -1,7 +1,11 @@
-/* endpoint.h - SOURCE or TARGET of `quorumfs copy`: a mount, or a store that is mounted for it.
+/* endpoint.h - the SOURCE or TARGET argument of `quorumfs copy`.
  *
- * Functions that return an exit status have printed the error. Threading: the main thread, while
- * there is no other.
+ * The argument names either an existing mount or a store that is mounted temporarily for the
+ * copy.
+ *
+ * Errors: functions return an exit status and print their own error messages.
+ *
+ * Threading: call these functions from the main thread while no other thread exists.
  */
 #pragma once
 
@@ -11,17 +15,21 @@ G_BEGIN_DECLS
 
 typedef struct {
   gboolean is_target;
-  char *options;    /* of the store to mount; NULL: a mount was named */
-  char *store;      /* its directory; NULL: a mount was named, or etcd */
-  char *mountpoint; /* NULL: not mounted yet */
-  char *temporary;  /* the directory around our own mountpoint */
-  pid_t daemon;     /* our own; 0: none */
+  char *options;    /* Mount options of the store; NULL if the argument named an existing mount. */
+  char *store;      /* The store's directory; NULL for an existing mount or a store in etcd. */
+  char *mountpoint; /* Mount point; NULL until the store is mounted. */
+  char *temporary;  /* Temporary directory that contains the mount point created for the copy. */
+  pid_t daemon;     /* PID of the daemon started for the copy; 0 if there is none. */
 } CopySide;
 
-/* Finds out what the argument names, and changes nothing. */
+/* Determines whether `argument` names a mount, a store directory or mount options, and fills in
+ * `side`. Nothing is mounted or created. */
 int copy_side_examine(CopySide *side, const char *argument);
-/* Mounts a store. It is unmounted by copy_side_clear, or when this process dies. */
+/* Mounts the store unless the argument named an existing mount. The store is unmounted by
+ * copy_side_clear, or when this process dies. */
 int copy_side_mount(CopySide *side);
+/* Stops the daemon that copy_side_mount started, waits for it to exit, and frees the fields of
+ * `side`. */
 void copy_side_clear(CopySide *side);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CopySide, copy_side_clear)
 

@@ -1,4 +1,4 @@
-/* entry.c - one name on both sides, and whose version wins. */
+/* entry.c - represents one name in both stores and decides which store's version wins. */
 #include "fs/cli/copy/copy_private.h"
 
 CopyEntry *copy_entry_new(CopyEntry *parent, const QfsRecord *source, const QfsRecord *target) {
@@ -19,7 +19,8 @@ CopyEntry *copy_entry_ref(CopyEntry *entry) {
   return entry;
 }
 
-/* Without recursion: a tree may be of any depth. */
+/* Parents are released in a loop instead of recursively, because the tree can be arbitrarily
+ * deep. */
 void copy_entry_unref(CopyEntry *entry) {
   while (entry != NULL && g_atomic_ref_count_dec(&entry->refs)) {
     CopyEntry *parent = entry->parent;
@@ -32,7 +33,8 @@ void copy_entry_unref(CopyEntry *entry) {
   }
 }
 
-/* Without the bytes: all hard links stay in memory until the end. */
+/* The record's inline data is dropped to save memory, because the entries of all hard links are
+ * kept until the copy ends. */
 void copy_entry_saw(CopyEntry *entry, const QfsRecord *target) {
   g_clear_pointer(&entry->target, qfs_record_unref);
   if (target == NULL)
@@ -69,7 +71,9 @@ QfsRecord *copy_entry_winner(const CopyEntry *entry, const QfsRecord *source) {
   if (!is_newer && !copy_is_outdated(dir, entry->target))
     return NULL;
   QfsRecord *version = qfs_record_copy(source);
-  if (!is_newer) /* it came here when its directory was moved, and a timestamp cannot go back */
+  /* The version arrived here when its directory was moved. A key's timestamp cannot decrease, so
+   * use the floor as its timestamp. */
+  if (!is_newer)
     version->timestamp = dir->source_floor;
   return version;
 }

@@ -1,7 +1,9 @@
-/* links.c - a file with several names is copied under one of them, and gets the others then.
+/* links.c - copies hard-linked files. Each file is copied under one of its names, and the other
+ * names are then linked to it.
  *
- * A hard link counts as being as new as its file. So a file is updated at the target only when it
- * has lost the names there that it has lost at the source: afterwards they would look newer.
+ * A hard link counts as being as new as its file. A file is therefore updated in the target only
+ * after the links that the source has removed are removed from the target too. In the opposite
+ * order, those links would look newer than their deletions.
  */
 #include "fs/cli/copy/copy_private.h"
 
@@ -18,7 +20,8 @@ gboolean copy_free_name(CopyWorker *worker, CopyEntry *entry, GError **error) {
          copy_make_way(worker, entry, version, error);
 }
 
-/* *out NULL: the file has lost a name since the listing. It is left to the next run. */
+/* Fetches the source file that the hard links in `names` refer to. *out is NULL if one of the
+ * links has been removed since the listing; the file is then left to the next run. */
 static gboolean get_file(CopyWorker *worker, const CopyEntry *names, QfsRecord **out,
                          GError **error) {
   g_autofree char *key = qfs_record_link_target(names->source);
@@ -34,7 +37,8 @@ static gboolean get_file(CopyWorker *worker, const CopyEntry *names, QfsRecord *
   return TRUE;
 }
 
-/* A name under which the target has the file from an earlier run; *out NULL: there is none. */
+/* Finds a name under which an earlier run already copied the file to the target. *out is NULL if
+ * there is none. */
 static gboolean find_copied(CopyWorker *worker, CopyEntry *names, const QfsRecord *file,
                             CopyEntry **out, GError **error) {
   *out = NULL;
@@ -60,7 +64,7 @@ static gboolean copy_names(CopyWorker *worker, CopyEntry *names, GError **error)
       (first != NULL && !copy_transfer(worker, first, file, &of_file, error)))
     return FALSE;
   if (first != NULL && !qfs_is_same_file(file, first->target))
-    first = NULL; /* somebody replaced it at the target just now */
+    first = NULL; /* Another process has just replaced the file in the target. */
   for (CopyEntry *entry = names; entry != NULL; entry = entry->next_link) {
     QfsCopyCount count = of_file;
     if (first == NULL) {

@@ -1,9 +1,10 @@
-/* transfer.c - one version goes to the target: first its bytes, unseen, then its record. */
+/* transfer.c - transfers one version to the target store. Its data is staged first, invisibly,
+ * and its record is imported last. */
 #include "fs/cli/copy/copy_private.h"
 
 #include <string.h>
 
-#define HOLE_MIN 4096 /* fewer zeros are not worth another request */
+#define HOLE_MIN 4096 /* Shorter runs of zeros are not worth an extra request. */
 
 /* ---- records ---- */
 
@@ -18,8 +19,9 @@ static QfsCopyMessage *send_record(CopyWorker *worker, const CopyEntry *entry,
   return copy_channel_call(worker->target, request, error);
 }
 
-/* A version that wins needs the directories above it, even if the target deleted them later than
- * the source changed them. Several workers may do this at once: they send the same. */
+/* Recreates the deleted ancestor directories of `entry` in the target. A winning version needs
+ * them even if the target's deletion is newer than the source's directories. Several workers may
+ * do this concurrently, which is safe because they send identical records. */
 static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GError **error) {
   g_autoptr(GSList) deleted = NULL;
   for (CopyEntry *dir = entry->parent; dir != NULL && g_atomic_int_get(&dir->is_deleted);
@@ -131,7 +133,9 @@ static gsize trailing_zeros(const guint8 *bytes, gsize len) {
   return n;
 }
 
-/* SEEK need not tell a hole at the end of a chunk. In a sparse value zeros there count as one. */
+/* Reads a range from the source and stages it at the target. QFS_COPY_SEEK may not report a hole
+ * at the end of a chunk, so in a sparse file the trailing zeros of a chunk are treated as a
+ * hole. */
 static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **error) {
   g_autoptr(QfsCopyMessage) read = copy_channel_call(
       stream->worker->source,
@@ -153,7 +157,7 @@ static gboolean stage_piece(Stream *stream, guint64 offset, gsize len, GError **
   return TRUE;
 }
 
-/* Every chunk that has data. */
+/* Stages every chunk of the value that contains data, skipping holes. */
 static gboolean stage_value(Stream *stream, GError **error) {
   const guint64 size = stream->value->attr.size;
   for (guint64 end = 0; end < size;) {
@@ -186,7 +190,7 @@ static gboolean import_value(CopyWorker *worker, CopyEntry *entry, QfsRecord *ve
     return TRUE;
   if ((*error)->code != EEXIST)
     return FALSE;
-  g_clear_error(error); /* a hard link to an older file is in the way */
+  g_clear_error(error); /* The name is a hard link to an older file, which must be deleted first. */
   return copy_make_way(worker, entry, version, error) &&
          change(worker, entry, request, version, out_count, error);
 }

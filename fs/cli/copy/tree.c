@@ -1,4 +1,5 @@
-/* tree.c - walks both trees side by side, a page at a time, also below deleted directories. */
+/* tree.c - walks the source and target trees in parallel, one listing page at a time, including
+ * the entries below deleted directories. */
 #include "fs/cli/copy/copy_private.h"
 
 #include <string.h>
@@ -19,10 +20,11 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
     copy_postpone(worker->copy, COPY_LATER_LINK, entry);
     return TRUE;
   }
-  if (entry->source->kind == QFS_KIND_VALUE && source_wins(entry)) { /* listings lack the bytes */
+  /* Listings omit file data, so fetch the complete record. */
+  if (entry->source->kind == QFS_KIND_VALUE && source_wins(entry)) {
     if (!copy_channel_get(worker->source, QFS_COPY_GET, entry->source->key, &whole, error))
       return FALSE;
-    if (whole == NULL || qfs_is_directory(whole)) /* it was removed since the listing */
+    if (whole == NULL || qfs_is_directory(whole)) /* The file was removed after the listing. */
       return TRUE;
   }
   if (!copy_transfer(worker, entry, whole != NULL ? whole : entry->source, &count, error))
@@ -32,7 +34,8 @@ static gboolean copy_file(CopyWorker *worker, CopyEntry *entry, GError **error) 
   return TRUE;
 }
 
-/* The target's tombstone stays. It needs a number, because the source has entries below it. */
+/* Keeps the name deleted in the target, but gives its tombstone a directory number, because the
+ * source has entries below the name that need a parent. */
 static gboolean number_tombstone(CopyWorker *worker, CopyEntry *entry, guint64 floor,
                                  GError **error) {
   const QfsRecord *target = entry->target;
@@ -55,8 +58,10 @@ static void enter(CopyWorker *worker, CopyEntry *dir, guint64 source_floor, guin
   copy_push(worker->copy, copy_page, dir);
 }
 
-/* The source has a directory, or the tombstone of one. Where the target has entries, it gets the
- * source's floor last: the difference of the floors tells a resumed run what is left (P4). */
+/* Copies a name for which the source has a directory or the tombstone of a directory. If the
+ * target already has entries there, its floor is raised to the source's floor only at the end of
+ * the copy, because the difference between the floors shows a resumed copy which deletions
+ * remain. */
 static gboolean copy_directory(CopyWorker *worker, CopyEntry *entry, GError **error) {
   entry->is_new = !qfs_has_entries(entry->target);
   const gboolean has_file = entry->is_new && qfs_record_exists(entry->target);
@@ -89,7 +94,7 @@ static gboolean copy_name(CopyWorker *worker, CopyEntry *entry, GError **error) 
                                         : copy_file(worker, entry, error);
 }
 
-/* A directory stays if something newer is left in it. */
+/* The target directory is kept if it still contains newer entries. */
 gboolean copy_remove_directory(CopyWorker *worker, CopyEntry *entry, GError **error) {
   g_autoptr(QfsRecord) version = copy_entry_winner(entry, entry->source);
   QfsCopyCount count = QFS_COPY_SUPERSEDED;
@@ -121,7 +126,8 @@ gboolean copy_raise_floor(CopyWorker *worker, CopyEntry *entry, GError **error) 
 /* ---- pages ---- */
 
 typedef struct {
-  QfsCopyMessage *answer; /* NULL: this side has no entries */
+  /* The listing response; NULL if this store has no entries in the directory. */
+  QfsCopyMessage *answer;
   guint at;
 } Page;
 
@@ -148,7 +154,8 @@ static gboolean page_needs_more(const Page *page) {
   return page_next(page) == NULL && page->answer != NULL && page->answer->flag;
 }
 
-/* Adds the names that both pages cover to `entries`. TRUE: more follow after dir->after. */
+/* Merges a source page and a target page, and adds the names in the range that both cover to
+ * `entries`. Returns TRUE if more names follow after dir->after. */
 static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrArray *entries) {
   while (!page_needs_more(sources) && !page_needs_more(targets)) {
     const QfsRecord *source = page_next(sources), *target = page_next(targets);
@@ -159,7 +166,8 @@ static gboolean merge_pages(CopyEntry *dir, Page *sources, Page *targets, GPtrAr
                           ? -1
                           : strcmp(qfs_key_name(source->key), qfs_key_name(target->key));
     if (order <= 0) {
-      /* A name below a tombstone: the directory was made anew since its parent was listed. */
+      /* Ignore a live name below a tombstone. It means that the directory was recreated after
+       * its parent was listed. */
       if (qfs_is_directory(dir->source) || !qfs_record_exists(source))
         g_ptr_array_add(entries, copy_entry_new(dir, source, order == 0 ? target : NULL));
     } else if (qfs_record_exists(target) && copy_is_outdated(dir, target)) {
@@ -194,7 +202,8 @@ static gboolean is_untouched(const QfsRecord *root) {
   return root->attr.ctime_ns == root->attr.btime_ns;
 }
 
-/* Making a store is no change of its root: an untouched root loses, whatever its timestamp. */
+/* Creating a store does not count as a change of its root directory, so a root that was never
+ * modified loses regardless of its timestamp. */
 gboolean copy_root(CopyWorker *worker, CopyEntry *unused, GError **error) {
   const QfsCopyMessage begin = {.verb = QFS_COPY_BEGIN};
   g_autoptr(QfsCopyMessage) source = copy_channel_call(worker->source, begin, error);

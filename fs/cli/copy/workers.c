@@ -1,4 +1,5 @@
-/* workers.c - the threads of a copy, each with a channel to both sides; tasks and failures. */
+/* workers.c - the worker threads of a copy, their task queue and their error handling. Each
+ * worker has a channel to both stores. */
 #include "fs/cli/copy/copy_private.h"
 
 #define ATTEMPTS 4
@@ -23,7 +24,8 @@ static void fail_locked(Copy *copy, const CopyEntry *entry, const GError *error)
   copy->config->failed(path, error);
 }
 
-/* NULL: it is done. A repeat does no harm: importing a version twice changes nothing. */
+/* Runs a task, retrying after transient errors, and returns the final error or NULL on success.
+ * Retrying is safe because importing a version twice has no further effect. */
 static GError *attempt(CopyWorker *worker, const Task *task) {
   GError *error = NULL;
   for (guint n = 1; !task->run(worker, task->entry, &error); n++) {

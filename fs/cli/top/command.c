@@ -1,6 +1,8 @@
-/* command.c - quorumfs top: a live view of a store, from status.json.
+/* command.c - the `quorumfs top` command, which shows a live view of a store based on
+ * status.json.
  *
- * A thread of its own reads, so that keys and signals are obeyed while the daemon does not answer.
+ * A separate thread reads the file, so that key presses and signals are handled even while the
+ * daemon does not respond.
  */
 #include "fs/cli/cli.h"
 #include "fs/cli/top/frame.h"
@@ -15,14 +17,14 @@
 
 #define SECONDS_MIN 0.1
 #define SECONDS_MAX 86400.0
-/* Beyond its time an answer is late after so long. */
+/* The daemon is reported as unresponsive when a reading is overdue by this much. */
 #define LATE_US (2 * G_USEC_PER_SEC)
 
-/* What the thread gives away, through a pipe: as whole pointers, which pipe(7) never parts. It does
- * not touch it again. */
+/* One reading of status.json. The reader thread transfers ownership to the main thread by
+ * writing the pointer to a pipe; such a small write is atomic (see pipe(7)). */
 typedef struct {
   JsonParser *parser;
-  JsonObject *status; /* the parser's; NULL: *error */
+  JsonObject *status; /* Parsed status, owned by `parser`; NULL if `error` is set. */
   GError *error;
   gint64 at_us;
 } Reading;
@@ -41,8 +43,9 @@ static void reading_free(Reading *reading) {
   g_free(reading);
 }
 
-/* By a child: a thread that waits for a stopped daemon would keep this process from ending. If the
- * child fails, a read of our own tells why. */
+/* Reads status.json through a child process, because a thread that is blocked on a stopped
+ * daemon would prevent this process from exiting. If the child fails, the file is read directly
+ * to obtain the error. */
 static JsonObject *read_status(const char *root, JsonParser *parser, GError **error) {
   g_autofree char *path = g_build_filename(root, ".quorumfs", "status.json", NULL), *text = NULL;
   char *argv[] = {(char *)"/bin/cat", path, NULL};
@@ -61,14 +64,16 @@ static gpointer read_again_and_again(gpointer data) {
     const gint64 now_us = reading->at_us = g_get_monotonic_time();
     if (write(reader->fd, &reading, sizeof reading) != sizeof reading)
       return NULL;
-    next_us = MAX(next_us + reader->delay_us, now_us); /* no hurry after a late answer */
+    /* After a slow response, do not try to make up for the missed readings. */
+    next_us = MAX(next_us + reader->delay_us, now_us);
     while (g_get_monotonic_time() < next_us)
       g_usleep((gulong)(next_us - g_get_monotonic_time()));
   }
   return NULL;
 }
 
-/* It lives as long as the process. -1: errno. */
+/* Starts the reader thread, which runs until the process exits, and returns the pipe that
+ * delivers its readings. On failure, returns -1 and sets errno. */
 static int start_reader(const char *root, gint64 delay_us) {
   static Reader reader;
   int fds[2];
@@ -86,12 +91,12 @@ static int start_reader(const char *root, gint64 delay_us) {
 typedef struct {
   TopView view;
   Reading *former, *now;
-  gboolean live; /* a screen, not frames of text */
+  gboolean live; /* TRUE for the full-screen display, FALSE for plain text frames. */
   gint64 delay_us;
-  guint64 left; /* frames */
+  guint64 left; /* Number of frames still to print. */
 } Top;
 
-/* TRUE: there is a new one. */
+/* Receives the next reading from the pipe `fd`. Returns TRUE if there was one. */
 static gboolean take_reading(Top *top, int fd) {
   Reading *reading = NULL;
   if (read(fd, &reading, sizeof reading) != sizeof reading)
@@ -116,7 +121,7 @@ static gboolean print_frame(GPtrArray *lines) {
   return cli_print(text->str);
 }
 
-/* FALSE: nobody reads it any more. */
+/* Draws or prints the current frame. Returns FALSE if standard output can no longer be written. */
 static gboolean show(Top *top) {
   const gint64 late_us = g_get_monotonic_time() - top->now->at_us - top->delay_us;
   const int age_s = (int)((late_us + top->delay_us) / G_USEC_PER_SEC);
@@ -136,7 +141,7 @@ static gboolean show(Top *top) {
   return TRUE;
 }
 
-/* FALSE: leave. */
+/* Handles pending key presses. Returns FALSE if the program should exit. */
 static gboolean obey_keys(Top *top) {
   char keys[64];
   const ssize_t got = read(STDIN_FILENO, keys, sizeof keys);
@@ -153,7 +158,7 @@ static gboolean obey_keys(Top *top) {
   return TRUE;
 }
 
-/* *error: the store cannot be read any more. */
+/* Runs the display loop. Sets *error if the store's status can no longer be read. */
 static gboolean run(Top *top, int fd, GError **error) {
   const int keys = top->live && isatty(STDIN_FILENO) ? STDIN_FILENO : -1;
   struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = keys, .events = POLLIN}};
@@ -169,7 +174,7 @@ static gboolean run(Top *top, int fd, GError **error) {
       return FALSE;
     }
     if (top->now == NULL || (!top->live && (!fresh || top->former == NULL)))
-      continue; /* a frame of text tells what happened between two readings */
+      continue; /* A plain text frame needs two readings and is printed once per new reading. */
     if (!show(top))
       return FALSE;
     top->left -= top->live ? 0 : 1;

@@ -1,4 +1,4 @@
-/* frame.c - see frame.h. */
+/* frame.c - lays out the display of `quorumfs top` as lines of text. See frame.h. */
 #include "fs/cli/top/frame.h"
 
 #include "fs/control/status/verdict.h"
@@ -7,7 +7,8 @@
 
 #include <string.h>
 
-/* From so many columns on the busiest keys are beside the rest, and not below it. */
+/* Minimum terminal width at which the hot keys are shown to the right of the tables instead of
+ * below them. */
 #define BESIDE_WIDTH 130
 #define LEFT_WIDTH 80
 
@@ -28,7 +29,8 @@ static guint width_of(gunichar c) {
   return g_unichar_iszerowidth(c) ? 0 : g_unichar_iswide(c) ? 2 : 1;
 }
 
-/* Cuts `text` to `width` columns; *out_used: how many it takes. */
+/* Returns a printable copy of `text`, truncated to `width` terminal columns. *out_used receives
+ * the number of columns that it occupies. */
 static char *fit(const char *text, guint width, guint *out_used) {
   g_autofree char *valid = g_utf8_make_valid(text, -1);
   g_strdelimit(qfs_printable(valid), "\n\t", '?');
@@ -53,8 +55,8 @@ static void add(GPtrArray *lines, guint width, TopStyle style, const char *forma
   g_ptr_array_add(lines, line);
 }
 
-/* On as many lines as it takes, broken between words; all but the first begin with two blanks, and
- * all but the last end with `joint`. */
+/* Adds `text`, wrapped at word boundaries. Continuation lines are indented by two spaces, and
+ * every line except the last ends with `joint`. */
 static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *joint,
                      const char *text) {
   const glong space = (glong)width - (glong)strlen(joint);
@@ -71,7 +73,7 @@ static void add_text(GPtrArray *lines, guint width, TopStyle style, const char *
   add(lines, width, style, "%s", line->str);
 }
 
-/* ---- what status.json says ---- */
+/* ---- accessors for status.json ---- */
 
 static gint64 number(JsonObject *object, const char *name) {
   return json_object_get_int_member_with_default(object, name, 0);
@@ -91,7 +93,7 @@ static JsonObject *object_of(JsonObject *object, const char *name) {
   return node != NULL && JSON_NODE_HOLDS_OBJECT(node) ? json_node_get_object(node) : NULL;
 }
 
-/* ---- the head ---- */
+/* ---- the header ---- */
 
 static void add_head(GPtrArray *lines, const TopView *view) {
   g_autoptr(GDateTime) now = g_date_time_new_now_local();
@@ -119,7 +121,7 @@ static void add_head(GPtrArray *lines, const TopView *view) {
   g_autofree char *others =
       more > 0 ? g_strdup_printf(" (and %u more: quorumfs status)", more) : g_strdup("");
   g_autofree char *remedy = g_strdup_printf("To mend: %s%s", first, others);
-  /* What is copied to a shell stays one command. */
+  /* Wrap a command with backslashes, so that it can be pasted into a shell as one command. */
   add_text(lines, view->width, TOP_PLAIN, g_str_has_prefix(first, program) ? " \\" : "", remedy);
 }
 
@@ -168,7 +170,8 @@ static void add_work(GPtrArray *lines, const TopView *view) {
 
 /* ---- operations ---- */
 
-/* How many operations took the time `us`. */
+/* Returns the count of the histogram bucket whose upper limit is `us`, or 0 if there is no such
+ * bucket. */
 static guint counted_at(JsonArray *times, gint64 us) {
   for (guint i = 0; times != NULL && i < json_array_get_length(times); i++) {
     JsonArray *pair = json_array_get_array_element(times, i);
@@ -178,7 +181,8 @@ static guint counted_at(JsonArray *times, gint64 us) {
   return 0;
 }
 
-/* What `percent` of the operations since the former reading did not exceed; -1: none was timed. */
+/* Returns the given latency percentile, in microseconds, of the operations between two readings.
+ * Returns -1 if no operation was timed. */
 static gint64 percentile(JsonArray *former, JsonArray *now, guint percent) {
   const guint length = now != NULL ? json_array_get_length(now) : 0;
   g_autofree guint *count = g_new0(guint, length + 1);
@@ -242,12 +246,14 @@ static gint compare_nodes(gconstpointer a, gconstpointer b, gpointer data) {
     x += number(first, "behind");
     y += number(second, "behind");
   }
-  if (x == y || sort == TOP_BY_NUMBER) /* the lowest number first, the highest of all else */
+  /* Node numbers sort in ascending order, and all other columns in descending order. */
+  if (x == y || sort == TOP_BY_NUMBER)
     return number(first, "node") < number(second, "node") ? -1 : 1;
   return x > y ? -1 : 1;
 }
 
-/* Of a node that is away the keys that it misses: no requests are sent to it. */
+/* Returns the text of the lag column. An unavailable node receives no requests, so its lag is
+ * shown as the number of keys that it is missing. */
 static char *lag_of(JsonObject *node) {
   if (json_object_get_boolean_member_with_default(node, "in_sync", FALSE))
     return g_strdup_printf("%" G_GINT64_FORMAT, number(node, "lag"));
@@ -317,7 +323,7 @@ static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
 
 static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint space) {
   JsonArray *keys = array(view->now, "busiest");
-  if (keys == NULL) { /* another user's store */
+  if (keys == NULL) { /* The daemon omits the hot keys for unprivileged users. */
     add(lines, width, TOP_PLAIN, "the busiest keys are shown to who mounted the store, and root");
     return;
   }
@@ -329,7 +335,7 @@ static void add_keys(GPtrArray *lines, const TopView *view, guint width, guint s
   }
 }
 
-/* `right` beside the lines from `first` on. */
+/* Appends the lines in `right` as a second column, starting at line `first`. */
 static void put_beside(GPtrArray *lines, guint first, GPtrArray *right) {
   for (guint i = 0; i < right->len; i++) {
     const TopLine *from = g_ptr_array_index(right, i);
@@ -344,7 +350,7 @@ static void put_beside(GPtrArray *lines, guint first, GPtrArray *right) {
   }
 }
 
-/* ---- the whole ---- */
+/* ---- the complete frame ---- */
 
 static void add_help(GPtrArray *lines, guint width) {
   static const char *const help[] = {
@@ -379,7 +385,8 @@ GPtrArray *top_frame_new(const TopView *view) {
     add(lines, view->width, TOP_PLAIN, "%s", "");
     (is_shared ? add_members_and_hosts : add_nodes)(lines, view);
     const gboolean beside = view->width >= BESIDE_WIDTH;
-    const guint above = beside ? first + 1 : lines->len + 2; /* lines that the keys cannot have */
+    /* Number of screen lines that are not available for the list of hot keys. */
+    const guint above = beside ? first + 1 : lines->len + 2;
     const guint space = view->height == 0      ? TOP_KEYS_PLAIN
                         : view->height > above ? view->height - above
                                                : 0;

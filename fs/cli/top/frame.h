@@ -1,6 +1,8 @@
-/* frame.h - what `quorumfs top` shows: lines of text, made of two readings of status.json.
+/* frame.h - builds the lines of text that `quorumfs top` displays from two successive readings
+ * of status.json.
  *
- * Leaves to others: reading (command.c), the terminal (screen.h). Pure functions, any thread.
+ * Reading the file is done by command.c, and terminal handling by screen.h. This module performs
+ * no I/O, cannot fail, and may be called from any thread.
  */
 #pragma once
 
@@ -10,29 +12,30 @@ G_BEGIN_DECLS
 
 typedef enum { TOP_PLAIN, TOP_HEADER, TOP_GOOD, TOP_WARNING, TOP_BAD } TopStyle;
 
-/* No control characters, and not wider than was asked for. */
+/* One line of the display. It contains no control characters and fits the requested width. */
 typedef struct {
   char *text;
   TopStyle style;
-  char *beside; /* what follows without a style; NULL: nothing */
+  char *beside; /* Unstyled text displayed to the right of `text`; NULL if there is none. */
 } TopLine;
 
-/* of nodes */
+/* Sort orders of the node table. */
 typedef enum { TOP_BY_NUMBER, TOP_BY_LAG, TOP_BY_KEYS, TOP_BY_SIZE, TOP_SORTS } TopSort;
 
 typedef struct {
-  JsonObject *former, *now; /* former NULL: there is only one reading, and no rates */
-  double seconds;           /* between the two */
+  /* The previous and the latest reading. If `former` is NULL, no rates are shown. */
+  JsonObject *former, *now;
+  double seconds; /* Time between the two readings. */
   const char *mountpoint;
-  const char *notice; /* in place of the verdict, which may be old; NULL: none */
+  const char *notice; /* Message shown instead of the possibly outdated health verdict, or NULL. */
   TopSort sort;
   gboolean help;
-  guint width, height; /* columns; lines, 0: all that there are */
+  guint width, height; /* Size in columns and lines. A height of 0 means unlimited. */
 } TopView;
 
-#define TOP_KEYS_PLAIN 10 /* so many keys without a height */
+#define TOP_KEYS_PLAIN 10 /* Number of hot keys listed when the height is unlimited. */
 
-/* Element-type TopLine. */
+/* Builds one frame of the display. Returns a new array of TopLine, which the caller unrefs. */
 GPtrArray *top_frame_new(const TopView *view);
 
 G_END_DECLS

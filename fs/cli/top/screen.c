@@ -1,5 +1,8 @@
-/* screen.c - see screen.h. The commands are those of ECMA-48, which every terminal in use
- * has, and xterm's 1049. */
+/* screen.c - terminal control for `quorumfs top`. See screen.h.
+ *
+ * It uses only ECMA-48 escape sequences, which every current terminal supports, and xterm's
+ * alternate screen (mode 1049).
+ */
 #include "fs/cli/top/screen.h"
 
 #include <errno.h>
@@ -13,11 +16,13 @@
 static const char enter_text[] = "\033[?1049h\033[?25l",
                   leave_text[] = "\033[0m\033[?25h\033[?1049l";
 
-static struct termios former, own; /* constant while `has_keys` */
+/* The original and the modified terminal settings; constant while `has_keys` is set. */
+static struct termios former, own;
 static volatile sig_atomic_t entered, has_keys;
-static volatile sig_atomic_t disturbed; /* the screen may show something else than what was drawn */
-static GPtrArray *shown;                /* of char *: its lines */
-static gboolean plain;                  /* no colours */
+/* Set if the screen may differ from what was last drawn and needs a full redraw. */
+static volatile sig_atomic_t disturbed;
+static GPtrArray *shown; /* The lines currently on the screen, as strings. */
+static gboolean plain;   /* Set if colors are disabled by NO_COLOR. */
 
 gboolean top_screen_is_there(void) {
   const char *terminal = g_getenv("TERM");
@@ -36,7 +41,7 @@ void top_screen_size(guint *out_width, guint *out_height) {
   *out_height = known ? size.ws_row : 0;
 }
 
-/* ---- what signal handlers may call ---- */
+/* ---- functions that are safe to call from signal handlers ---- */
 
 static void write_all(const char *text, gsize len) {
   while (len > 0) {
@@ -65,7 +70,7 @@ static void switch_off(void) {
     tcsetattr(STDIN_FILENO, TCSANOW, &former);
 }
 
-/* The signal then does what it would have done. */
+/* Signal handler that restores the terminal and then lets the signal take its default action. */
 static void restore_and_raise(int number) {
   const int saved = errno;
   const gboolean shows = entered;
@@ -77,7 +82,7 @@ static void restore_and_raise(int number) {
   sigaddset(&set, number);
   raise(number);
   sigprocmask(SIG_UNBLOCK, &set, NULL);
-  sigaction(number, &ours, NULL); /* stopped, and going on */
+  sigaction(number, &ours, NULL); /* Reached only when a stopped process is continued. */
   if (shows)
     switch_on();
   errno = saved;
@@ -87,7 +92,7 @@ static void note_size(int number) {
   disturbed = 1;
 }
 
-/* ---- life ---- */
+/* ---- entering and leaving the screen ---- */
 
 void top_screen_enter(void) {
   static const int signals[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
@@ -105,7 +110,7 @@ void top_screen_enter(void) {
   sigfillset(&action.sa_mask);
   for (gsize i = 0; i < G_N_ELEMENTS(signals); i++) {
     struct sigaction before;
-    /* as nohup(1) wants it */
+    /* Leave ignored signals ignored, as nohup(1) expects. */
     if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
       sigaction(signals[i], &action, NULL);
   }

@@ -1,10 +1,14 @@
-/* screen.h - the terminal while `quorumfs top` fills it.
+/* screen.h - full-screen terminal handling for `quorumfs top`.
  *
- * Between enter and leave the terminal shows its other screen, without a cursor, and gives each key
- * at once. It is as before again whatever ends the process, but for SIGKILL, and while the process
- * is stopped (Ctrl-Z).
+ * Between top_screen_enter and top_screen_leave, the terminal shows its alternate screen, hides
+ * the cursor and delivers each key press immediately. The original terminal state is restored
+ * when the process ends for any reason except SIGKILL, and while the process is stopped
+ * (Ctrl-Z).
  *
- * Threading: the main thread; others must block all signals.
+ * Errors: failures to write to the terminal are ignored.
+ *
+ * Threading: call these functions from the main thread only. All other threads must block all
+ * signals.
  */
 #pragma once
 
@@ -12,15 +16,19 @@
 
 G_BEGIN_DECLS
 
-/* Can standard output show a screen? Not a pipe, nor a terminal that knows no commands
- * (TERM=dumb). */
+/* Returns TRUE if standard output is a terminal that supports escape sequences. Returns FALSE
+ * for a pipe and for TERM=dumb. */
 gboolean top_screen_is_there(void);
-/* Of the terminal, or $COLUMNS, or 80; *out_height: 0 without a terminal. */
+/* Returns the size of the terminal. Without a terminal, the width is $COLUMNS (80 by default)
+ * and the height is 0. */
 void top_screen_size(guint *out_width, guint *out_height);
 
+/* Switches to the alternate screen and installs the signal handlers that restore the terminal. */
 void top_screen_enter(void);
+/* Restores the terminal to its state before top_screen_enter. */
 void top_screen_leave(void);
-/* Element-type TopLine. One write(2), of the lines that changed. */
+/* Displays `lines`, an array of TopLine. Only the lines that changed are sent, in a single
+ * write(2). */
 void top_screen_draw(GPtrArray *lines);
 
 G_END_DECLS

@@ -1,4 +1,5 @@
-/* command.c - quorumfs undelete: finds the moment, and tells what fs/undelete brings back. */
+/* command.c - the `quorumfs undelete` command, which selects a snapshot, runs the restore
+ * (restore.h) and reports the result. */
 #include "fs/cli/cli.h"
 #include "fs/cli/undelete/restore.h"
 #include "fs/util/printable.h"
@@ -18,15 +19,16 @@
 #define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 
 typedef struct {
-  const char *path; /* as it was given */
+  const char *path; /* The path as the user gave it. */
   char *at;
-  GHashTable *moments; /* mountpoint -> the moment that --at meant there for an earlier path */
+  /* Maps a mount point to the snapshot that --at resolved to for an earlier path in that store. */
+  GHashTable *moments;
   const char *into;
   gboolean json;
   char *root, *key;
-  char *target; /* what the paths of the restore are relative to */
+  char *target; /* Destination directory, to which the restored paths are relative. */
   gboolean lacked_room;
-  GString *stays; /* members of a JSON array */
+  GString *stays; /* Paths skipped because they exist, as the elements of a JSON array. */
 } Undelete;
 
 static void undelete_clear(Undelete *u) {
@@ -52,9 +54,10 @@ static int fail(const Undelete *u, const char *what, int error) {
   return CLI_FAILED;
 }
 
-/* ---- moments ---- */
+/* ---- snapshots ---- */
 
-/* A directory of the moment that --at names. -1: errno. */
+/* Opens the root directory of the snapshot `when`, which is a snapshot name or a time. On
+ * failure, returns -1 and sets errno. */
 static int open_moment(const Undelete *u, const char *when) {
   g_autofree char *snapshot =
                       g_build_filename(u->root, ".quorumfs", QFS_SNAPSHOTS_NAME, when, NULL),
@@ -63,7 +66,9 @@ static int open_moment(const Undelete *u, const char *when) {
   return fd >= 0 || errno != ENOENT ? fd : open(automatic, OPEN_DIRECTORY);
 }
 
-/* The directory that the key was in, by no symbolic link; takes `moment` over. -1: errno. */
+/* Opens the parent directory of `key` in a snapshot without following symbolic links. Takes
+ * ownership of `moment`, the descriptor of the snapshot's root. On failure, returns -1 and sets
+ * errno. */
 static int open_parent(int moment, const char *key) {
   g_auto(GStrv) way = g_strsplit(key, "/", -1);
   int fd = moment;
@@ -82,7 +87,7 @@ static const char *name_of(const char *key) {
   return slash != NULL ? slash + 1 : key[0] != '\0' ? key : ".";
 }
 
-/* Adds the names below a directory to *n. 0 or an errno. */
+/* Adds the number of entries below a directory, recursively, to *n. Returns 0 or an errno value. */
 static int count_names(int parent, const char *name, guint64 *n) {
   const int fd = openat(parent, name, OPEN_DIRECTORY | O_NOFOLLOW);
   DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
@@ -102,8 +107,8 @@ static int count_names(int parent, const char *name, guint64 *n) {
   return error;
 }
 
-/* What the key was at a moment. With `out_names`, of a directory also the number of names below it.
- * 0 or an errno. */
+/* Gets the attributes that the key had in the snapshot `when`. If the key was a directory and
+ * `out_names` is not NULL, also counts the entries below it. Returns 0 or an errno value. */
 static int look_at(const Undelete *u, const char *when, struct stat *out, guint64 *out_names) {
   const int parent = open_parent(open_moment(u, when), u->key);
   if (parent < 0)
@@ -124,7 +129,8 @@ static const char *snapshot_of(JsonArray *moments, guint i) {
                                                     "snapshot", NULL);
 }
 
-/* What --at calls it. */
+/* Returns the --at argument that selects snapshot `i`: its name if it has one, and otherwise its
+ * time. */
 static const char *when_of(JsonArray *moments, guint i) {
   return snapshot_of(moments, i) != NULL ? snapshot_of(moments, i) : time_of(moments, i);
 }
@@ -165,7 +171,8 @@ static gboolean is_same_time(struct timespec a, struct timespec b) {
   return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
 }
 
-/* Has the file at `path` the bytes that the key had at the moment `when`? FALSE also if either can't be read. */
+/* Returns TRUE if the live file at `path` has the contents that the key had in the snapshot
+ * `when`. Returns FALSE if either file cannot be read. */
 static gboolean has_bytes_of(const Undelete *u, const char *path, const char *when) {
   static char then[1 << 17], now[sizeof then];
   const int parent = open_parent(open_moment(u, when), u->key);
@@ -182,7 +189,9 @@ static gboolean has_bytes_of(const Undelete *u, const char *path, const char *wh
   return len == 0;
 }
 
-/* Who asks for a file --into another place wants another version than the living one. Anybody can set a file's mtime, but not its ctime. */
+/* With --into, returns TRUE if the version in the snapshot `when` equals the live file, because
+ * the user then wants an older version. Equal size and mtime are not proof, since anyone can set
+ * mtime. Unless the ctime matches too, the contents are compared. */
 static gboolean is_as_now(const Undelete *u, const char *when, const struct stat *then) {
   g_autofree char *path = g_build_filename(u->root, u->key, NULL);
   struct stat now;
@@ -193,7 +202,9 @@ static gboolean is_as_now(const Undelete *u, const char *when, const struct stat
          !S_ISREG(then->st_mode) || has_bytes_of(u, path, when);
 }
 
-/* Sets u->at to the newest moment that has the key, unless it is a tree there. */
+/* Sets u->at to the newest snapshot that contains the key, preferring with --into one in which
+ * the file differs from the live version. If the key is a directory, lists the snapshots instead
+ * and fails. Returns an exit status. */
 static int choose_moment(Undelete *u) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
@@ -231,7 +242,7 @@ static int choose_moment(Undelete *u) {
   return CLI_FAILED;
 }
 
-/* ---- bringing it back ---- */
+/* ---- restoring ---- */
 
 static void tell_stays(const char *path, gpointer data) {
   Undelete *u = data;
@@ -274,7 +285,8 @@ static void note_signal(int number) {
   stopped_by = number;
 }
 
-/* So that what is done gets its name, and no draft is left. */
+/* Makes termination signals stop the restore gracefully, so that completed work is renamed into
+ * place and no temporary names remain. */
 static void stop_at_signals(void) {
   static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE};
   const struct sigaction action = {.sa_handler = note_signal, .sa_flags = SA_RESTART};
@@ -285,7 +297,8 @@ static void stop_at_signals(void) {
   }
 }
 
-/* Who asks for a file --into a place wants that version there, and not just some file. */
+/* Prints an error and returns TRUE if the --into directory already has an entry with the file's
+ * name. Skipping the file would be wrong, because the user wants this particular version there. */
 static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
   struct stat st;
   if (fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) ||
@@ -302,7 +315,8 @@ static int restore(Undelete *u) {
   what.to = open(u->target, OPEN_DIRECTORY);
   if (what.to < 0)
     return fail(u, u->target, errno);
-  const int moment = open_moment(u, u->at); /* while it is open, it does not give way */
+  /* Keeping the snapshot's root open prevents the snapshot from expiring. */
+  const int moment = open_moment(u, u->at);
   const gboolean is_by_name = u->into != NULL && u->key[0] != '\0';
   what.from = moment < 0 ? -1 : open_parent(dup(moment), is_by_name ? u->key : "");
   what.path = is_by_name ? name_of(u->key) : u->key;
@@ -329,7 +343,7 @@ static int restore(Undelete *u) {
   return status;
 }
 
-/* Has the moment of --at the key? */
+/* Checks that the snapshot named by --at exists and contains the key. Returns an exit status. */
 static int check_moment(const Undelete *u) {
   gint64 time_s;
   const int fd = open_moment(u, u->at);
@@ -356,7 +370,9 @@ static int check_moment(const Undelete *u) {
   return error == 0 ? CLI_OK : error == ENOENT ? CLI_FAILED : fail(u, u->path, error);
 }
 
-/* "-1h" means another moment each time, so u->at becomes the name of the one that it means now. All paths of one store come from that one. */
+/* Replaces a time in u->at with the name of the snapshot that it currently resolves to. A
+ * relative time such as "-1h" changes its meaning as time passes, and all paths of one store
+ * must be restored from the same snapshot. */
 static int fix_moment(Undelete *u) {
   const char *fixed = g_hash_table_lookup(u->moments, u->root);
   if (fixed != NULL) {
@@ -372,7 +388,9 @@ static int fix_moment(Undelete *u) {
   gint64 time_s;
   if (target == NULL)
     return CLI_OK;
-  if (qfs_moment_time_parse(u->at, now_s, &time_s) && time_s > now_s) { /* "23:59", of last night */
+  /* A time such as "23:59" that was meant for yesterday refers to today, and so lies in the
+   * future. */
+  if (qfs_moment_time_parse(u->at, now_s, &time_s) && time_s > now_s) {
     cli_fail(CLI_CODE_USAGE, "undelete: --at %s is in the future: add the date", u->at);
     return CLI_USAGE;
   }
@@ -382,7 +400,8 @@ static int fix_moment(Undelete *u) {
   return CLI_OK;
 }
 
-/* Lists at/ once: that is refused where there is no past, or for this user. */
+/* Checks access to the history by listing .quorumfs/at, which fails if the engine has no
+ * snapshots or this user may not read them. Returns an exit status. */
 static int check_access(const Undelete *u) {
   g_autofree char *path = g_build_filename(u->root, ".quorumfs", QFS_AT_NAME, NULL);
   DIR *entries = opendir(path);
@@ -394,7 +413,8 @@ static int check_access(const Undelete *u) {
   return error == 0 ? CLI_OK : error == EACCES ? CLI_FAILED : fail(u, path, error);
 }
 
-/* The working directory itself may be what was deleted; the shell still knows its path. */
+/* Resolves `path` against $PWD if the working directory no longer exists. The working directory
+ * may be the very thing that was deleted, and the shell still knows its path. */
 static char *from_former_directory(const char *path) {
   g_autofree char *now = getcwd(NULL, 0);
   const char *former = g_getenv("PWD");

@@ -1,4 +1,4 @@
-/* copy_file.c - see copy_file.h. */
+/* copy_file.c - copies the data and attributes of a single file. See copy_file.h. */
 #include "fs/cli/undelete/copy_file.h"
 
 #include <errno.h>
@@ -9,7 +9,8 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
-#define XATTR_BYTES 65536 /* Linux's limit, of a value and of the list of names */
+/* Linux's size limit for an xattr value and for the list of xattr names. */
+#define XATTR_BYTES 65536
 
 static int error_of(long result) {
   return result < 0 ? errno : 0;
@@ -21,8 +22,9 @@ static int unless_not_permitted(int error) {
 
 /* ---- attributes ---- */
 
-/* By path, for a symbolic link or a special file can't be opened; else `from_path` is NULL.
- * `from_path` is not followed, and `to_path` is. */
+/* Copies all extended attributes, by descriptor if `from_path` is NULL and otherwise by path.
+ * Paths are needed for symbolic links and special files, which cannot be opened. A symbolic link
+ * at `from_path` is not followed, but one at `to_path` is. */
 static int copy_xattrs(int from, int to, const char *from_path, const char *to_path) {
   char names[XATTR_BYTES], value[XATTR_BYTES];
   const gssize len = from_path != NULL ? llistxattr(from_path, names, sizeof names)
@@ -43,7 +45,9 @@ static int copy_xattrs(int from, int to, const char *from_path, const char *to_p
 int qfs_make_attributes_like(int from, const struct stat *st, int to, gboolean has_mode) {
   const struct timespec times[] = {st->st_atim, st->st_mtim};
   int error = 0;
-  if (!has_mode) { /* those of the directory would let more people in than the file did */
+  /* Remove the ACLs inherited from the directory, which could grant more access than the
+   * original file did. */
+  if (!has_mode) {
     fremovexattr(to, "system.posix_acl_access");
     if (S_ISDIR(st->st_mode))
       fremovexattr(to, "system.posix_acl_default");
@@ -72,7 +76,7 @@ static int copy_range(int from, int to, off_t at, off_t end) {
   return 0;
 }
 
-/* Holes stay holes. */
+/* Copies the data of a regular file, preserving its holes. */
 static int copy_bytes(int from, int to, const struct stat *st) {
   if (st->st_blocks * 512 >= st->st_size)
     return copy_range(from, to, 0, st->st_size);
@@ -105,7 +109,8 @@ static int make_value(const QfsLike *like, const char *name) {
   const struct stat *st = &like->st;
   const gboolean has_mode = like->inherits_nothing && st->st_uid == geteuid() &&
                             st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
-  /* O_EXCL costs a put of its own. Without it the first write makes the file. */
+  /* Avoid O_EXCL where that is safe, because it costs quorumfs an extra put. Without it, the
+   * first write creates the file. */
   const int to = openat(like->to, name,
                         O_WRONLY | O_CREAT | O_CLOEXEC | (like->is_private ? O_NOFOLLOW : O_EXCL),
                         has_mode ? st->st_mode & 0777 : 0600);
@@ -124,7 +129,9 @@ static int make_symlink(const QfsLike *like, const char *name) {
   return error_of(symlinkat(target, like->to, name));
 }
 
-/* `made` is an O_PATH descriptor. The directory's owner may have put another file in its place. */
+/* Applies the source's attributes to the new symbolic link or special file `made`, an O_PATH
+ * descriptor. The file type is verified first, because the directory's owner may have swapped in
+ * another file. */
 static int give_attributes(const QfsLike *like, int made) {
   const struct stat *st = &like->st;
   const struct timespec times[] = {st->st_atim, st->st_mtim};
@@ -173,7 +180,7 @@ static gboolean is_there(int dir, const char *name) {
 
 int qfs_draft_publish(int dir, const char *draft, const char *name) {
   const int error = error_of(renameat2(dir, draft, dir, name, RENAME_NOREPLACE));
-  if (error != EINVAL) /* else the filesystem does not know the flag, as NFS */
+  if (error != EINVAL) /* EINVAL means that the file system, such as NFS, lacks RENAME_NOREPLACE. */
     return error;
   return is_there(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
 }

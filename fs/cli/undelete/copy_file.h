@@ -1,4 +1,12 @@
-/* copy_file.h - makes one file like another. Each function returns 0 or an errno. Any thread. */
+/* copy_file.h - copies one file, with its attributes, from one directory to another.
+ *
+ * A copy is built as a draft, which is a file or tree under a temporary name, and is renamed
+ * when it is complete.
+ *
+ * Errors: each function that returns an int returns 0 or an errno value.
+ *
+ * Threading: any thread may call these functions. They block on file I/O.
+ */
 #pragma once
 
 #include <glib.h>
@@ -7,24 +15,33 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  int from, to; /* open directories */
+  int from, to; /* Descriptors of the source and destination directories. */
   const char *name;
-  struct stat st; /* of the name in `from` */
-  /* What is made in `to` gets this process's user and group, and no access list. */
+  struct stat st; /* Attributes of the source file. */
+  /* Set if new files in the destination directory get this process's user and group and inherit
+   * no ACL. */
   gboolean inherits_nothing;
-  gboolean is_in_draft; /* `to` is a draft, or lies in one: the file needs no draft of its own */
-  gboolean is_private;  /* ... and no other user can make a name there */
+  /* Set if the destination is, or is inside, a directory that still has a temporary name. The
+   * file then needs no temporary name of its own. */
+  gboolean is_in_draft;
+  /* Set if `is_in_draft` is set and no other user can create entries in the destination. */
+  gboolean is_private;
 } QfsLike;
 
-/* Anything but a directory. EEXIST: the name is taken. A failure leaves nothing behind. */
+/* Copies a file of any type except a directory. Returns EEXIST if the name already exists in the
+ * destination. A failure leaves no partial file behind. */
 int qfs_make_like(const QfsLike *like);
-/* Gives the open file `to` the owner, extended attributes, mode and times of `from`. `has_mode`:
- * it has the owner and mode already. Who may not give files away keeps them. */
+/* Gives the open file `to` the owner, extended attributes, mode and times of the file `from`,
+ * whose attributes are `st`. Set `has_mode` if `to` already has the right owner and mode. If the
+ * caller is not permitted to change the owner, the file stays owned by the caller and no error
+ * is returned. */
 int qfs_make_attributes_like(int from, const struct stat *st, int to, gboolean has_mode);
 
-/* A draft is a file or tree under a name of its own, until it is whole. Newly allocated. */
+/* Returns a newly allocated random name, under which a file or tree is built until it is
+ * complete. */
 char *qfs_draft_name(void);
-/* Gives it its name, unless that is taken. 0 or an errno. */
+/* Renames the temporary entry `draft` in directory `dir` to its final `name`. Returns 0 or an
+ * errno value, which is EEXIST if the name is already taken. */
 int qfs_draft_publish(int dir, const char *draft, const char *name);
 
 G_END_DECLS

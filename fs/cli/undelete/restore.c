@@ -1,8 +1,10 @@
-/* restore.c - see restore.h.
+/* restore.c - walks a source tree and restores the entries that the destination lacks. See
+ * restore.h.
  *
- * One thread walks the directories and makes them. A pool makes the other files. A new directory
- * gets its attributes when its last entry is done, because making an entry changes its times.
- * The topmost new directory is a draft (copy_file.h) until then, which spares its files a rename.
+ * One thread walks the tree and creates the directories, and a thread pool copies the other
+ * files. A new directory gets its attributes after its last entry is complete, because creating
+ * an entry changes the directory's times. Until then, the topmost new directory has a temporary
+ * name (it is a draft; see copy_file.h), so the files inside it need no rename of their own.
  */
 #include "fs/cli/undelete/restore.h"
 #include "fs/cli/undelete/copy_file.h"
@@ -24,35 +26,42 @@
 typedef struct {
   const QfsRestore *what;
   GThreadPool *pool;
-  GHashTable *linked; /* the walker's: st_ino -> First, of a file with several names */
+  /* Maps the st_ino of each hard-linked file to its first restored name (`First`). Only the
+   * walking thread uses this table. */
+  GHashTable *linked;
   GMutex lock;
   GCond has_room;
-  guint waiting;           /* lock: files that the pool has not finished */
-  QfsRestoreCounts counts; /* lock */
+  guint waiting; /* Number of files that the pool has not finished; protected by `lock`. */
+  QfsRestoreCounts counts; /* Protected by `lock`. */
 } Run;
 
-/* Counted by g_atomic_rc_box: the walker has it, and each of its entries that is not done. */
+/* A directory that is being restored. It is reference-counted with g_atomic_rc_box: the walking
+ * thread holds one reference, and each unfinished entry holds another. */
 typedef struct Directory Directory;
 struct Directory {
   Run *run;
-  Directory *parent; /* NULL: it is the top */
+  Directory *parent; /* Parent directory; NULL for the top directory. */
   int from, to;
   char *path;
-  char *draft_path; /* where it is until the draft is published; NULL: it was there before */
-  gboolean inherits_nothing, is_private; /* copy_file.h */
-  gboolean has_old_time; /* it was there with the time that it had then, and is to keep that */
+  /* Temporary path of a new directory until it is renamed; NULL if the directory already
+   * existed. */
+  char *draft_path;
+  gboolean inherits_nothing, is_private; /* See the fields of the same names in QfsLike. */
+  /* Set if the directory already existed with the same mtime as in the source. That mtime is
+   * restored at the end. */
+  gboolean has_old_time;
   struct stat st;
 };
 
-/* The name that the further names of a file are linked to. */
+/* The first restored name of a hard-linked file. The file's other names are linked to it. */
 typedef struct {
-  char *path, *draft_path; /* of its directory */
+  char *path, *draft_path; /* Final and temporary path of the directory that contains the name. */
   char *name;
 } First;
 
 typedef struct {
   Directory *dir;
-  QfsLike like; /* owns the name */
+  QfsLike like; /* The file to copy. The job owns like.name. */
 } Job;
 
 static char *path_in(const Directory *dir, const char *name) {
@@ -117,7 +126,7 @@ static gboolean inherits_nothing(int dir) {
          fgetxattr(dir, "system.posix_acl_default", NULL, 0) < 0;
 }
 
-/* Takes the descriptors and the path over. */
+/* Creates a Directory, which takes ownership of both descriptors and of `path`. */
 static Directory *directory_new(Run *run, int from, int to, char *path) {
   Directory *dir = g_atomic_rc_box_new(Directory);
   *dir = (Directory){.run = run, .from = from, .to = to, .path = path};
@@ -125,7 +134,8 @@ static Directory *directory_new(Run *run, int from, int to, char *path) {
   return dir;
 }
 
-/* Makes a directory in `parent` that is a draft, or lies in one. Its descriptor; -1: errno. */
+/* Creates a directory in `parent` and returns its descriptor. The directory gets a temporary
+ * name unless it is already inside a directory with one. On failure, returns -1 and sets errno. */
 static int make_draft(const Directory *parent, const char *name, char **out_draft_path) {
   g_autofree char *draft = parent->draft_path != NULL ? g_strdup(name) : qfs_draft_name();
   *out_draft_path = parent->draft_path != NULL ? g_build_filename(parent->draft_path, draft, NULL)
@@ -134,7 +144,8 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
       mkdirat(parent->to, draft, 0700) == 0 ? openat(parent->to, draft, OPEN_DIRECTORY) : -1;
   if (fd < 0 || parent->draft_path != NULL)
     return fd;
-  /* The parent's owner may have put another directory in its place, to be given that. */
+  /* Verify that the opened directory is empty. The owner of the parent could have swapped in
+   * another directory in order to gain ownership of it. */
   g_autofree char *link = g_strdup_printf("/proc/self/fd/%d", fd);
   g_autoptr(GDir) entries = g_dir_open(link, 0, NULL);
   if (entries != NULL && g_dir_read_name(entries) == NULL)
@@ -144,7 +155,8 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
   return -1;
 }
 
-/* Makes it if it is missing. NULL: that is counted. */
+/* Opens the subdirectory `name` on both sides, creating it in the destination if it is missing.
+ * On failure, records the error in the counts and returns NULL. */
 static Directory *enter(Directory *parent, const char *name, const struct stat *st) {
   g_autofree char *path = path_in(parent, name), *draft_path = NULL;
   const int from = openat(parent->from, name, OPEN_DIRECTORY);
@@ -153,7 +165,9 @@ static Directory *enter(Directory *parent, const char *name, const struct stat *
     to = make_draft(parent, name, &draft_path);
   if (to < 0) {
     const int error = errno == ELOOP ? ENOTDIR : errno;
-    if (error == ENOTDIR) /* it stays, and so the names below it are still missing */
+    /* A non-directory has this name. Count it as skipped, and also as failed because the entries
+     * below it remain missing. */
+    if (error == ENOTDIR)
       count(parent->run, path, EEXIST);
     count(parent->run, path, error);
     if (from >= 0)
@@ -209,7 +223,8 @@ static void first_free(gpointer data) {
   g_free(first);
 }
 
-/* Somebody may have put a symbolic link on the way meanwhile. */
+/* Reopens a destination directory by its path. Symbolic links are refused, because another
+ * process may have inserted one into the path since. */
 static int open_again(const Run *run, const char *path) {
   struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
   return (int)syscall(SYS_openat2, run->what->to, path[0] != '\0' ? path : ".", &how, sizeof how);
@@ -225,7 +240,8 @@ static int link_to(const Run *run, const First *first, const QfsLike *like) {
   return error;
 }
 
-/* Did an earlier run bring it back, or has nobody changed it since? */
+/* Returns TRUE if the destination file exists with the same attributes as the source, either
+ * because an earlier run restored it or because it was never changed. */
 static gboolean is_there_unchanged(const QfsLike *like) {
   struct stat now;
   return fstatat(like->to, like->name, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
@@ -252,7 +268,8 @@ static void make_linked(Directory *dir, const QfsLike *like) {
 
 static void restore_all(Directory *dir);
 
-/* `rest`: the way on from the name, or NULL. */
+/* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
+ * below `name` is restored. `rest` may be NULL. */
 static void restore_name(Directory *dir, const char *name, char **rest) {
   QfsLike like = {.from = dir->from,
                   .to = dir->to,
@@ -292,7 +309,8 @@ static void restore_all(Directory *dir) {
     closedir(entries);
 }
 
-/* Each level of a tree keeps three descriptors. */
+/* Raises the limit on open files, because the walk keeps three descriptors open for each level
+ * of the tree. */
 static void allow_all_descriptors(void) {
   struct rlimit limit;
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0)

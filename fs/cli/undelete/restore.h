@@ -1,10 +1,13 @@
-/* restore.h - copies what a tree lacks from another one, with attributes and hard links.
+/* restore.h - copies the files that one tree lacks from another tree, preserving attributes and
+ * hard links.
  *
- * It uses ordinary system calls, follows no symbolic link, and never changes or replaces what is
- * there. A file appears whole or not at all, whatever ends the process. A second run ends as one
- * run would have.
+ * The restore uses ordinary system calls, follows no symbolic links, and never modifies or
+ * replaces an existing file. Each file appears completely or not at all, even if the process is
+ * killed. Running an interrupted restore again gives the same result as one complete run.
  *
- * Threading: the callbacks are called one at a time, by any thread.
+ * Errors: each failure is reported through the `failed` callback, and the restore continues.
+ *
+ * Threading: the callbacks may run on any thread, but never concurrently.
  */
 #pragma once
 
@@ -14,22 +17,26 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  /* Both are open directories. `path` leads from each to what is copied; "": the whole of `from`.
-   * Directories on that way are made where they are missing. */
+  /* Descriptors of the source and destination directories. `path` names the file or tree to
+   * copy, relative to both; "" means all of `from`. Missing directories along `path` are
+   * created. */
   int from, to;
   const char *path;
-  /* Paths are relative to `to`. */
-  void (*stays)(const char *path, gpointer data); /* something else has that name */
+  /* The paths passed to the callbacks are relative to the destination directory. */
+  /* Reports a name that is skipped because it already exists in the destination. */
+  void (*stays)(const char *path, gpointer data);
   void (*failed)(const char *path, int error, gpointer data);
   gpointer data;
-  const volatile sig_atomic_t *stop; /* no further name is begun once this is not 0 */
+  /* When this flag becomes nonzero, no further file is started. */
+  const volatile sig_atomic_t *stop;
 } QfsRestore;
 
 typedef struct {
-  guint64 restored, stayed, failed; /* names */
+  guint64 restored, stayed, failed; /* Numbers of names restored, skipped and failed. */
 } QfsRestoreCounts;
 
-/* Sets the process's umask to 0. */
+/* Performs the restore and blocks until it has finished. As side effects, sets the process's
+ * umask to 0 and raises its limit on open files. */
 QfsRestoreCounts qfs_restore(const QfsRestore *what);
 
 G_END_DECLS

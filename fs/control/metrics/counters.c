@@ -1,4 +1,4 @@
-/* counters.c - see counters.h. */
+/* counters.c - the table of the engine's counters and their external names. See counters.h. */
 #include "fs/control/metrics/counters.h"
 
 #define OF(field) offsetof(QfsEngineCounters, field)

@@ -1,4 +1,8 @@
-/* counters.h - what each counter of the engine is called in status, status.json and metrics. */
+/* counters.h - the names under which each engine counter appears in `status`, `status.json` and
+ * `metrics`.
+ *
+ * The table is constant, so any thread may read it.
+ */
 #pragma once
 
 #include "cluster/engine.h"
@@ -6,17 +10,21 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  gsize offset;       /* in QfsEngineCounters */
-  const char *member; /* of status.json; NULL: it is none */
-  const char *damage; /* its words in the text, if it tells of damage; else NULL */
-  const char *metric; /* without "quorumfs_"; NULL: it is none */
+  gsize offset;       /* Offset of the counter in QfsEngineCounters. */
+  const char *member; /* Member name in status.json; NULL if the counter is not listed there. */
+  /* Label in the status text if the counter is about corruption; otherwise NULL. */
+  const char *damage;
+  const char *metric; /* Prometheus metric name without "quorumfs_"; NULL if not exported. */
   const char *labels;
-  const char *help; /* NULL: the metric is that of the row before */
+  /* Prometheus help text; NULL if this row continues the previous row's metric or is not
+   * exported. */
+  const char *help;
 } ControlCounter;
 
 extern const ControlCounter control_counters[];
 extern const guint control_n_counters;
 
+/* Returns the value that `counter` has in `count`. */
 static inline guint64 control_counter_value(const ControlCounter *counter,
                                             const QfsEngineCounters *count) {
   return G_STRUCT_MEMBER(guint64, count, counter->offset);

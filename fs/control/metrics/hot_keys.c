@@ -1,22 +1,25 @@
-/* hot_keys.c - see hot_keys.h. */
+/* hot_keys.c - tracks the most requested keys with the Space-Saving algorithm and forward decay.
+ * See hot_keys.h. */
 #include "fs/control/metrics/hot_keys.h"
 
 #include <math.h>
 #include <string.h>
 
-/* Counts grow with the time of their request. Beyond 2^this they are scaled down. */
+/* The weight of a new request grows exponentially with time. When it exceeds 2^GROWTH_MAX, all
+ * counts are scaled down. */
 #define GROWTH_MAX 100
 #define AT_REST_PER_SECOND 0.05
 
 typedef struct {
-  char *key; /* NULL: free */
+  char *key; /* NULL if the slot is unused. */
   guint hash;
-  double count, error; /* error: what the slot had before the key took it */
+  /* `error` is the part of `count` that the key inherited when it took the slot. */
+  double count, error;
 } Slot;
 
 struct QfsBusiest {
-  GMutex lock;    /* protects what follows */
-  gint64 base_us; /* when a request counts 1 */
+  GMutex lock;    /* Protects the following fields. */
+  gint64 base_us; /* Time at which a request has the weight 1. */
   Slot slot[QFS_BUSIEST_SLOTS];
 };
 
@@ -51,7 +54,7 @@ static void scale_down_locked(QfsBusiest *busiest, gint64 now_us) {
   busiest->base_us = now_us;
 }
 
-/* The key's slot, or the one that counts least. */
+/* Returns the slot of `key`. If the key has none, assigns it the slot with the lowest count. */
 static Slot *find_locked(QfsBusiest *busiest, const char *key, guint hash) {
   Slot *least = &busiest->slot[0];
   for (guint i = 0; i < QFS_BUSIEST_SLOTS; i++) {
@@ -77,7 +80,7 @@ void qfs_busiest_count(QfsBusiest *busiest, const char *key, guint weight, gint6
   g_mutex_unlock(&busiest->lock);
 }
 
-/* ---- telling ---- */
+/* ---- reporting ---- */
 
 static void busy_key_free(gpointer data) {
   QfsBusyKey *busy = data;
@@ -93,7 +96,8 @@ static gint by_rate(gconstpointer a, gconstpointer b) {
 GPtrArray *qfs_busiest_list(QfsBusiest *busiest, gint64 now_us) {
   GPtrArray *keys = g_ptr_array_new_with_free_func(busy_key_free);
   g_mutex_lock(&busiest->lock);
-  /* A request a second counts, in the long run, the integral of 2^(-t/half) over t. */
+  /* Factor that converts a decayed count to requests per second. A steady rate of one request
+   * per second yields a count equal to the integral of 2^(-t / half-life) over t. */
   const double scale =
       exp2(-growth(busiest, now_us)) * G_LN2 * G_USEC_PER_SEC / QFS_BUSIEST_HALF_US;
   for (guint i = 0; i < QFS_BUSIEST_SLOTS; i++) {

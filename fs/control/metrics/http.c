@@ -1,4 +1,4 @@
-/* http.c - see http.h. */
+/* http.c - the HTTP server for the metrics, based on libmicrohttpd. See http.h. */
 #include "fs/control/metrics/http.h"
 
 #include <errno.h>
@@ -18,17 +18,19 @@ struct QfsMetricsHttp {
   gpointer user_data;
 };
 
-/* "127.0.0.1:9400", "[::1]:9400" */
+/* Formats a socket address, for example as "127.0.0.1:9400" or "[::1]:9400". */
 static char *address_text(const struct sockaddr *address, socklen_t len) {
   char host[NI_MAXHOST] = "?", port[NI_MAXSERV] = "?";
   getnameinfo(address, len, host, sizeof host, port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV);
   return g_strdup_printf(address->sa_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, port);
 }
 
-/* -1: errno. */
+/* Returns a socket that listens at `address`. On failure, returns -1 and sets errno. */
 static int listen_at(const struct sockaddr *address, socklen_t len) {
   const int fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  const int on = 1; /* the port may be taken again while connections of a former daemon fade */
+  /* SO_REUSEADDR allows binding the port while connections of a previous daemon are still
+   * closing. */
+  const int on = 1;
   if (fd < 0)
     return -1;
   if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
@@ -72,14 +74,14 @@ int qfs_metrics_http_socket(const QfsMetricsHttp *http) {
   return http != NULL ? http->socket : -1;
 }
 
-/* Takes `text` over. */
+/* Queues an HTTP response with the body `text`, and frees `text`. */
 static enum MHD_Result reply(struct MHD_Connection *connection, guint status, const char *type,
                              char *text) {
   struct MHD_Response *response =
       MHD_create_response_from_buffer(strlen(text), text, MHD_RESPMEM_MUST_COPY);
   g_free(text);
   if (response == NULL)
-    return MHD_NO; /* the connection is closed */
+    return MHD_NO; /* MHD_NO makes libmicrohttpd close the connection. */
   MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
   if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
     MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
@@ -96,7 +98,8 @@ static enum MHD_Result answer(void *user_data, struct MHD_Connection *connection
   const QfsMetricsHttp *http = user_data;
   if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
     return reply(connection, MHD_HTTP_METHOD_NOT_ALLOWED, plain, g_strdup("only GET\n"));
-  if (*state == NULL) { /* answered now, the connection could not be used again */
+  /* Respond on the second callback. Responding on the first would prevent connection reuse. */
+  if (*state == NULL) {
     *state = connection;
     return MHD_YES;
   }
@@ -119,7 +122,7 @@ gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpoin
                                   http, MHD_OPTION_LISTEN_SOCKET, http->socket,
                                   MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
                                   MHD_OPTION_CONNECTION_TIMEOUT, IDLE_SECONDS_MAX, MHD_OPTION_END);
-  if (http->server != NULL) /* which closes the socket in the end */
+  if (http->server != NULL) /* The server now owns the socket and closes it when it stops. */
     return TRUE;
   g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "metrics %s: the server can't be started",
               http->url);
@@ -129,7 +132,8 @@ gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpoin
 void qfs_metrics_http_free(QfsMetricsHttp *http) {
   if (http == NULL)
     return;
-  shutdown(http->socket, SHUT_RDWR); /* another process may have it, too */
+  /* Release the port even if another process also has the socket open. */
+  shutdown(http->socket, SHUT_RDWR);
   if (http->server != NULL)
     MHD_stop_daemon(http->server);
   else

@@ -1,7 +1,8 @@
-/* latency.c - see latency.h. */
+/* latency.c - operation counters and log-linear latency histograms. See latency.h. */
 #include "fs/control/metrics/latency.h"
 
-/* times below have a bucket each; also the number of buckets of each power of two */
+/* Number of buckets for each power of two. Latencies below this many microseconds have one
+ * bucket for each value. */
 #define EXACT 8
 #define LONGEST_US ((1 << 30) - 1)
 
@@ -14,7 +15,7 @@ const char *qfs_operation_name(QfsOperation operation) {
 static guint bucket_of(guint us) {
   if (us < EXACT)
     return us;
-  const guint power = g_bit_storage(us) - 1; /* 3: 8 to 15 us */
+  const guint power = g_bit_storage(us) - 1; /* For example, `power` is 3 for 8 to 15 us. */
   return (power - 2) * EXACT + ((us >> (power - 3)) & (EXACT - 1));
 }
 

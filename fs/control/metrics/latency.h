@@ -1,10 +1,13 @@
-/* latency.h - how many operations of each kind were answered, and how long that took.
+/* latency.h - counts and latency histograms for each kind of file operation.
  *
- * All are counted. The times are those of all while there are few operations, else of some
- * (sampler.h). They are in log-linear histograms: eight buckets for each power of two, so that a
- * percentile is told to an eighth. Source: G. Tene, HdrHistogram (hdrhistogram.org).
+ * Every operation is counted. Latency is measured for every operation at low load, and for a
+ * random sample at high load (sampler.h). The histograms are log-linear, with eight buckets for
+ * each power of two, so a percentile is accurate to one eighth of its value. Source: G. Tene,
+ * HdrHistogram (hdrhistogram.org).
  *
- * Threading: any thread. Counts wrap at 2^32; who compares two readings subtracts them as guint.
+ * Counts wrap at 2^32, so a caller that compares two readings must subtract them as guint.
+ *
+ * Threading: any thread may call these functions, and none can fail.
  */
 #pragma once
 
@@ -13,10 +16,10 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_OPERATION_NONE, /* not counted: control files, lookups, attributes */
-  QFS_OPERATION_GET,  /* open for reading */
+  QFS_OPERATION_NONE, /* Requests that are not counted: control files, lookups and attributes. */
+  QFS_OPERATION_GET,  /* Opening a file for reading. */
   QFS_OPERATION_READ,
-  QFS_OPERATION_PUT, /* what makes a new version */
+  QFS_OPERATION_PUT, /* Any operation that creates a new version. */
   QFS_OPERATION_DELETE,
   QFS_OPERATION_RENAME,
   QFS_OPERATION_LIST,
@@ -24,22 +27,27 @@ typedef enum {
   QFS_OPERATIONS
 } QfsOperation;
 
-#define QFS_OPERATION_BUCKETS 232 /* up to 2^30 us */
+#define QFS_OPERATION_BUCKETS 232 /* Enough histogram buckets for latencies up to 2^30 us. */
 
 typedef struct {
-  gint count[QFS_OPERATIONS];                        /* atomic */
-  gint timed[QFS_OPERATIONS][QFS_OPERATION_BUCKETS]; /* atomic: so many of them took so long */
-  gsize sum_us[QFS_OPERATIONS];                      /* atomic */
+  gint count[QFS_OPERATIONS]; /* Number of operations of each kind; atomic. */
+  /* Latency histogram of each kind of operation; atomic. */
+  gint timed[QFS_OPERATIONS][QFS_OPERATION_BUCKETS];
+  /* Total latency of each kind of operation in microseconds; atomic. */
+  gsize sum_us[QFS_OPERATIONS];
   QfsSampler sampler;
-} QfsOperations; /* all zero at the beginning */
+} QfsOperations; /* Initialize this structure by zeroing it. */
 
-const char *qfs_operation_name(QfsOperation operation); /* "get", static */
+/* Returns the static name of an operation, such as "get". */
+const char *qfs_operation_name(QfsOperation operation);
 
-/* One was answered now that came at `came_us` (monotonic). For how many it stands; 0: its time was
- * not taken. */
+/* Records the completion of an operation that arrived at the monotonic time `came_us`. Returns
+ * the number of operations that this latency sample represents, or 0 if the operation was not
+ * sampled. */
 guint qfs_operations_note(QfsOperations *operations, QfsOperation operation, gint64 came_us);
+/* Returns the count in one bucket of the latency histogram of `operation`. */
 guint qfs_operations_timed(QfsOperations *operations, QfsOperation operation, guint bucket);
-/* The longest time that is counted in `bucket`. */
+/* Returns the largest latency, in microseconds, that falls into `bucket`. */
 guint qfs_operations_longest_us(guint bucket);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* prometheus.c - .quorumfs/metrics: the status as Prometheus text, format version 0.0.4. */
+/* prometheus.c - generates .quorumfs/metrics in the Prometheus text format, version 0.0.4. */
 #include "fs/control/control_private.h"
 #include "fs/control/metrics/counters.h"
 #include "fs/control/status/verdict.h"
@@ -65,7 +65,8 @@ static void answered(GString *out, QfsOperations *operations) {
   }
 }
 
-/* Each bucket is four times as long as the one before: 16 us, ... 17 s. */
+/* Appends the latency histograms. The bucket limits grow by a factor of four, from 16 us to
+ * about 17 s. */
 static void durations(GString *out, QfsOperations *operations) {
   header(out, "operation_seconds", "histogram",
          "Time from a request of the kernel to its answer; of many only some are taken, each for "
@@ -110,7 +111,7 @@ static void messages(GString *out, const QfsEngineCounters *count) {
           count->received);
 }
 
-/* ---- per node ---- */
+/* ---- metrics for each node ---- */
 
 static void states(GString *out, const QfsEngineStatus *status) {
   static const QfsNodeState all[] = {QFS_NODE_STATE_UP,         QFS_NODE_STATE_CATCHING_UP,
@@ -126,7 +127,7 @@ static void states(GString *out, const QfsEngineStatus *status) {
     }
 }
 
-/* `us` microseconds, told in the unit that Prometheus asks for. */
+/* Appends a sample of `us` microseconds, converted to seconds as Prometheus expects. */
 static void seconds(GString *out, const char *name, const char *labels, guint64 us) {
   g_string_append_printf(out, "quorumfs_%s%s %" G_GUINT64_FORMAT ".%06u\n", name, labels,
                          us / G_USEC_PER_SEC, (guint)(us % G_USEC_PER_SEC));
@@ -240,7 +241,7 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
   nodes(out, status);
 }
 
-/* ---- of a store in etcd ---- */
+/* ---- metrics of a store in etcd ---- */
 
 static void members(GString *out, GArray *all) {
   static const struct {

@@ -1,7 +1,8 @@
-/* sampler.c - see sampler.h. */
+/* sampler.c - adaptive random sampling of requests. See sampler.h. */
 #include "fs/control/metrics/sampler.h"
 
-/* In each window some 50 to 100 requests are chosen, if there are so many. */
+/* The sampling period adapts so that about 50 to 100 requests are sampled in each time window,
+ * if that many arrive. */
 #define WINDOW_US (G_USEC_PER_SEC / 10)
 #define CHOSEN_MAX 100
 #define PERIOD_MAX (1 << 20)
@@ -11,13 +12,15 @@ static gint period_of(QfsSampler *sampler) {
   return MAX(g_atomic_int_get(&sampler->period), 1);
 }
 
-/* How many windows came between. A request that is answered late belongs to the present one: 0. */
+/* Returns the number of windows from `former` to `now`. A request that completes late can have
+ * an earlier window number; it counts toward the current window, so the result is 0. */
 static guint windows_since(gint former, gint now) {
-  const gint passed = (gint)((guint)now - (guint)former); /* the numbers wrap */
+  const gint passed = (gint)((guint)now - (guint)former); /* Window numbers wrap around. */
   return passed > 0 ? (guint)passed : passed < -WINDOWS_LATE ? G_MAXUINT : 0;
 }
 
-/* Fewer were chosen than might be: more will be, and all after a pause. */
+/* Starts a new time window. The sampling rate rises if the last window had few samples, and
+ * doubles for each window that passed, so all requests are sampled again after a pause. */
 static void begin_window(QfsSampler *sampler, gint window) {
   g_mutex_lock(&sampler->lock);
   const guint passed = windows_since(sampler->window, window);
@@ -30,7 +33,7 @@ static void begin_window(QfsSampler *sampler, gint window) {
   g_mutex_unlock(&sampler->lock);
 }
 
-/* G. Marsaglia, "Xorshift RNGs" (2003). */
+/* Returns a pseudorandom number. Source: G. Marsaglia, "Xorshift RNGs" (2003). */
 static guint32 draw(void) {
   static __thread guint32 state = 2463534242u;
   state ^= state << 13;

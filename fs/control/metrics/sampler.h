@@ -1,10 +1,11 @@
-/* sampler.h - which requests are looked at closely: all while there are few, some, chosen by lot,
- * while there are many.
+/* sampler.h - selects the requests to measure in detail: all requests at low load, and a random
+ * sample at high load.
  *
- * So the closer look costs no more than some 1,000 times a second, and the others pay a few
- * nanoseconds. Each that is chosen stands for a number of them, so that sums stay true on average.
+ * Detailed measurement therefore happens at most about 1,000 times per second, and a request
+ * that is not sampled costs only a few nanoseconds. Each sampled request gets a weight, which is
+ * the number of requests that it represents, so that sums are correct on average.
  *
- * Threading: any thread.
+ * Threading: any thread may use a sampler. Sampling cannot fail.
  */
 #pragma once
 
@@ -13,14 +14,14 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  gint period;  /* atomic: one request of so many is chosen; a power of two; 0 is 1 */
-  gint window;  /* atomic: number of the present window */
-  GMutex lock;  /* protects `chosen`, and changes of what is above */
-  guint chosen; /* in this window */
-} QfsSampler;   /* all zero at the beginning */
+  gint period;  /* Atomic. One in `period` requests is sampled. A power of two; 0 means 1. */
+  gint window;  /* Atomic. Number of the current time window. */
+  GMutex lock;  /* Protects `chosen`, and is held when `period` or `window` is written. */
+  guint chosen; /* Number of requests sampled in the current window. */
+} QfsSampler;   /* Initialize this structure by zeroing it. */
 
-/* How many requests this one, that came at `now_us` (monotonic), stands for; 0: it is not
- * chosen. */
+/* Decides whether to sample a request that arrived at the monotonic time `now_us`. Returns the
+ * number of requests that the sample represents, or 0 if the request is not sampled. */
 guint qfs_sampler_weight(QfsSampler *sampler, gint64 now_us);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* disks.c - see disks.h. */
+/* disks.c - groups the nodes by disk and computes how many disks may fail. See disks.h. */
 #include "fs/control/status/disks.h"
 
 #include "fs/control/status/verdict.h"
@@ -8,7 +8,7 @@
 
 typedef struct {
   guint count;
-  QfsNodeSet nodes[QFS_NODES_MAX]; /* of each disk */
+  QfsNodeSet nodes[QFS_NODES_MAX]; /* For each disk, the set of nodes on it. */
 } Disks;
 
 static Disks find_disks(const QfsEngineStatus *status) {
@@ -32,7 +32,8 @@ static gint compare_numbers(gconstpointer a, gconstpointer b) {
   return (gint)(*(const guint *)b) - (gint)(*(const guint *)a);
 }
 
-/* However badly they are chosen: those with the most nodes. */
+/* Returns how many disks may fail in the worst case, in which the disks with the most nodes fail
+ * first. */
 static guint disks_that_may_fail(const Disks *disks, guint nodes_that_may_fail) {
   guint sizes[QFS_NODES_MAX], lost = 0, count = 0;
   for (guint i = 0; i < disks->count; i++)

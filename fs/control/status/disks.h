@@ -1,7 +1,9 @@
-/* disks.h - which nodes share a disk, and how many disks may fail.
+/* disks.h - determines which nodes share a disk and how many disk failures the store tolerates.
  *
- * A disk is a filesystem: two partitions of one disk look like two. Pure functions of an engine's
- * status; any thread.
+ * Disks are identified by their file system, so two partitions of one disk count as two disks.
+ *
+ * These are pure functions of the engine's status. They cannot fail, and any thread may call
+ * them.
  */
 #pragma once
 
@@ -9,17 +11,19 @@
 
 G_BEGIN_DECLS
 
-/* On how many disks the nodes are; 0: not all of them are in sync. */
+/* Returns the number of disks that the nodes occupy, or 0 if any node is not in sync. */
 guint qfs_disks_count(const QfsEngineStatus *status);
-/* "nodes 4 and 5 share one; any one of 4 may fail", of the nodes in sync; newly allocated, NULL:
- * there is none. */
+/* Returns a newly allocated description of how the in-sync nodes are spread over disks and how
+ * many disks may fail. Returns NULL if no node is in sync. */
 char *qfs_disks_describe(const QfsEngineStatus *status);
-/* Was the node given a directory outside of the store's? */
+/* Returns TRUE if node `node` (numbered from 1) was given a directory outside the store's
+ * directory. */
 gboolean qfs_disks_is_own(const QfsEngineStatus *status, guint node);
 
-/* The nodes of a disk whose loss would cost the store its majority, or a key all its replicas,
- * though some of them were given directories of their own; 0: there is none. In the store's own
- * directory nobody expects disks of their own. */
+/* Looks for a disk that is a single point of failure although the user placed at least one of
+ * its nodes explicitly. Losing such a disk would cost the store its majority, or a key all of
+ * its replicas. Returns the nodes on that disk, or 0 if there is no such disk. Nodes that are
+ * all inside the store's directory are not reported, because they are expected to share a disk. */
 QfsNodeSet qfs_disks_shared(const QfsEngineStatus *status);
 
 G_END_DECLS

@@ -1,4 +1,4 @@
-/* etcd.c - see etcd.h. */
+/* etcd.c - formats the status of a store in etcd as text and as JSON. See etcd.h. */
 #include "fs/control/status/etcd.h"
 
 #include "fs/control/status/format.h"

@@ -1,4 +1,7 @@
-/* etcd.h - what status and status.json say of a store in etcd. Any thread. */
+/* etcd.h - the parts of `status` and `status.json` that describe a store in etcd.
+ *
+ * These functions only format their arguments. They cannot fail, and any thread may call them.
+ */
 #pragma once
 
 #include "cluster/multihost.h"
@@ -7,12 +10,14 @@
 
 G_BEGIN_DECLS
 
-/* Lines of the form "name       value". */
+/* Appends the lease, caching, space and request statistics to the status text, one "name value"
+ * line each. */
 void control_shared_append_figures(GString *out, const QfsEtcdConfig *config,
                                    const QfsSharedStatus *shared);
-/* The tables of members and of hosts. */
+/* Appends the table of etcd members and the table of hosts to the status text. */
 void control_shared_append_tables(GString *out, const QfsSharedStatus *shared);
-/* Adds members to the object that `json` is in. */
+/* Adds the etcd statistics, members and hosts to the JSON object that `json` is currently
+ * building. */
 void control_shared_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
                              const QfsSharedStatus *shared);
 

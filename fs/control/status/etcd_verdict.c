@@ -1,4 +1,4 @@
-/* etcd_verdict.c - see etcd_verdict.h. */
+/* etcd_verdict.c - computes the health verdict of a store in etcd. See etcd_verdict.h. */
 #include "fs/control/status/etcd_verdict.h"
 
 #include "fs/util/failure.h"
@@ -11,7 +11,8 @@ typedef struct {
   GStrvBuilder *remedies;
 } Findings;
 
-/* `remedy` may be NULL. */
+/* Adds a finding to the summary and lowers the store's health to `health` if that is worse.
+ * `remedy` is the recommended action, or NULL. */
 G_GNUC_PRINTF(4, 5)
 static void note(Findings *found, ControlHealth health, const char *remedy, const char *format,
                  ...) {

@@ -1,10 +1,16 @@
-/* etcd_verdict.h - the part of verdict.h for a store in etcd. */
+/* etcd_verdict.h - the health verdict (see verdict.h) of a store in etcd.
+ *
+ * The verdict is a pure function of the engine's status. It cannot fail, and any thread may
+ * compute it.
+ */
 #pragma once
 
 #include "fs/control/status/verdict.h"
 
 G_BEGIN_DECLS
 
+/* Returns the health verdict of a store in etcd; status->shared must not be NULL. Free the
+ * result with control_verdict_free. */
 ControlVerdict *control_shared_verdict_new(const QfsEngineStatus *status);
 
 G_END_DECLS

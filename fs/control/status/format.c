@@ -1,7 +1,7 @@
-/* format.c - see format.h. */
+/* format.c - formats sizes and JSON members for the status files. See format.h. */
 #include "fs/control/status/format.h"
 
-/* In ASCII: printf counts bytes for the width of a column. */
+/* The text is normalized to ASCII, because printf measures column widths in bytes. */
 char *status_size_text(guint64 bytes) {
   g_autofree char *text = g_format_size_full(bytes, G_FORMAT_SIZE_IEC_UNITS);
   return g_utf8_normalize(text, -1, G_NORMALIZE_ALL);
@@ -23,6 +23,6 @@ void status_add_text(JsonBuilder *json, const char *name, const char *text) {
     json_builder_add_null_value(json);
     return;
   }
-  g_autofree char *valid = g_utf8_make_valid(text, -1); /* file names need not be UTF-8 */
+  g_autofree char *valid = g_utf8_make_valid(text, -1); /* File names are not always valid UTF-8. */
   json_builder_add_string_value(json, valid);
 }

@@ -1,14 +1,18 @@
-/* format.h - how status and status.json write single values. Any thread. */
+/* format.h - formatting of single values for `status` and `status.json`.
+ *
+ * These functions cannot fail, and any thread may call them.
+ */
 #pragma once
 
 #include <json-glib/json-glib.h>
 
 G_BEGIN_DECLS
 
-/* "1.5 MiB", newly allocated. */
+/* Returns a byte count as newly allocated text, such as "1.5 MiB". */
 char *status_size_text(guint64 bytes);
 
-/* Each adds a member to the object that `json` is in. A `text` of NULL becomes null. */
+/* Each of these functions adds one member to the JSON object that `json` is currently building.
+ * A NULL `text` is written as JSON null. */
 void status_add_number(JsonBuilder *json, const char *name, guint64 number);
 void status_add_flag(JsonBuilder *json, const char *name, gboolean value);
 void status_add_text(JsonBuilder *json, const char *name, const char *text);

@@ -1,4 +1,5 @@
-/* history.c - what `status` and `status.json` say of moments and snapshots. */
+/* history.c - the parts of `status` and `status.json` that describe automatic and named
+ * snapshots. */
 #include "fs/control/control_private.h"
 #include "fs/control/status/format.h"
 #include "fs/util/printable.h"

@@ -1,5 +1,5 @@
-/* status.c - what .quorumfs/status, status.json, gc, scrub, repair and nodes/I/state
- * say. */
+/* status.c - generates the contents of the control files status, status.json, gc, scrub, repair
+ * and nodes/I/state. */
 #include "fs/control/control_private.h"
 #include "fs/control/metrics/counters.h"
 #include "fs/control/status/disks.h"
@@ -59,8 +59,8 @@ char *control_node_state_text(const QfsNodeStatus *node) {
 #define BUSIEST_TOLD 50
 #define SINCE "since the mount: "
 
-/* Only what happened, each on a line of its own; "none found" in a healthy store. `indent`: columns
- * before it. */
+/* Appends each nonzero corruption counter on its own line, or "none found" if all are zero.
+ * `indent` is the column at which the text starts. */
 static void append_damage_counts(GString *out, const QfsEngineCounters *count, int indent) {
   gboolean any = FALSE;
   g_string_append(out, SINCE);
@@ -87,16 +87,18 @@ static void append_scrub(GString *out, const QfsEngineStatus *status) {
     g_string_append(out, "idle\n");
 }
 
-/* In 80 columns: the store's own directory was told, and nobody gives -o nodeI= for what is in
- * it. */
+/* Returns the text for a node's directory in the node table. A directory inside the store is
+ * abbreviated to fit 80 columns; the store's path is already shown, and such a node needs no -o
+ * nodeI= option. */
 static const char *place(const char *dir, const char *store) {
-  if (dir == NULL || store == NULL) /* an engine without */
+  if (dir == NULL || store == NULL) /* Some engines have no directories. */
     return "-";
   const gsize len = strlen(store);
   return strncmp(dir, store, len) == 0 && dir[len] == '/' ? "in store" : dir;
 }
 
-/* What the others have is read, first the chunks of long values. */
+/* Appends the progress of a node's catch-up or rebuild. The node copies the chunks of large
+ * values from the other nodes first, and then the records. */
 static void append_progress(GString *out, const QfsNodeStatus *node) {
   const gboolean chunks = node->read.chunks < node->to_read.chunks;
   const guint64 read = chunks ? node->read.chunks : node->read.records;
@@ -141,7 +143,7 @@ static void append_verdict(GString *out, const ControlVerdict *verdict) {
   g_string_append_c(out, '\n');
 }
 
-/* "3 minutes ago" */
+/* Formats the time since the wall-clock time `at_us`, for example as "3 minutes ago". */
 static char *ago(gint64 at_us) {
   static const struct {
     gint64 seconds;
@@ -157,7 +159,8 @@ static char *ago(gint64 at_us) {
   return g_strdup("just now");
 }
 
-/* The command has a line of its own, and begins further left where it is long. */
+/* Appends the time of the last warning and, on its own line, the command that shows the log. A
+ * long command is not indented. */
 static void append_log(GString *out, const QfsControl *control) {
   gint64 at_us = 0;
   g_autofree char *fault = qfs_log_last_fault(&at_us);
@@ -360,8 +363,8 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   json_builder_end_object(json);
 }
 
-/* Times as pairs: the longest of a bucket, and how many took no longer, and longer than the bucket
- * before. */
+/* Adds the count and the latency histogram of each operation. Each non-empty bucket is written
+ * as a pair: the largest latency in the bucket, and the number of operations in the bucket. */
 static void add_operations(JsonBuilder *json, QfsOperations *operations) {
   json_builder_set_member_name(json, "operations");
   json_builder_begin_object(json);
@@ -386,7 +389,7 @@ static void add_operations(JsonBuilder *json, QfsOperations *operations) {
   json_builder_end_object(json);
 }
 
-/* A file with several names is told by one of them. */
+/* Adds the list of hot keys. A file with hard links is listed under one of its names. */
 static void add_busiest(JsonBuilder *json, QfsControl *control) {
   g_autoptr(GPtrArray) keys = qfs_busiest_list(control->busiest, g_get_monotonic_time());
   json_builder_set_member_name(json, "busiest");
@@ -417,8 +420,8 @@ static void add_verdict(JsonBuilder *json, const ControlVerdict *verdict) {
   json_builder_end_array(json);
 }
 
-/* The times of each operation on one line: they are hundreds of numbers, which nobody reads. Ends
- * the text with a line end. */
+/* Returns the JSON text with each latency histogram collapsed onto one line, because its
+ * hundreds of numbers would clutter the output. Also appends a final newline. */
 static char *fold_times(const char *text) {
   static const char name[] = "\"times_us\" : [";
   GString *out = g_string_new(NULL);

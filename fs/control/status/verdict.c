@@ -1,4 +1,5 @@
-/* verdict.c - see verdict.h. */
+/* verdict.c - computes the health verdict and the recommended actions from the engine's status.
+ * See verdict.h. */
 #include "fs/control/status/verdict.h"
 
 #include "fs/control/status/disks.h"
@@ -24,7 +25,8 @@ const char *control_health_code(ControlHealth health) {
 #define NO_MORE "the daemon gets no more "
 #define NEWER "its files were written by a newer quorumfs"
 
-/* `text` without the names of a directory and of the one above: they may be those of a fault. */
+/* Returns `text` without any occurrence of the path `dir` or of its parent. A directory name
+ * could otherwise be mistaken for an error keyword such as "full". */
 static char *leave_out(const char *text, const char *dir) {
   g_autofree char *above = g_path_get_dirname(dir);
   GString *rest = g_string_new(text);
@@ -85,16 +87,15 @@ char *control_time_left(gint64 seconds) {
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     if (seconds >= table[i].from) {
       const gint64 count = (seconds + table[i].unit / 2) / table[i].unit;
-      /* Nobody believes in single seconds. */
+      /* Round seconds to tens, because the estimate is not more precise than that. */
       return g_strdup_printf("about %" G_GINT64_FORMAT " %s left",
                              table[i].unit == 1 ? (count + 5) / 10 * 10 : count, table[i].name);
     }
   return g_strdup("some seconds left");
 }
 
-/* ---- the sentence ---- */
+/* ---- the summary sentence ---- */
 
-/* "node 2", "nodes 2 and 4", "nodes 1, 2 and 3" */
 char *control_name_nodes(QfsNodeSet nodes) {
   const guint count = (guint)__builtin_popcountll(nodes);
   GString *out = g_string_new(count == 1 ? "node " : "nodes ");
@@ -118,7 +119,8 @@ static void append_clause(GString *out, const char *format, ...) {
   va_end(arguments);
 }
 
-/* Without those that have left a store that became smaller, and are about to be removed. */
+/* Returns the number of nodes in the store, excluding nodes that left when the store was shrunk
+ * and are about to be removed. */
 static guint members(const QfsEngineStatus *status) {
   return MIN(status->nodes, MAX(status->nodes_in_force, status->wanted_nodes));
 }
@@ -162,13 +164,14 @@ static char *describe_nodes(const QfsEngineStatus *status) {
   return g_string_free(out, FALSE);
 }
 
-/* A majority of the nodes must stay, and one replica of each key. */
+/* Returns how many of the `up` nodes may fail. A majority of all nodes and one replica of each
+ * key must remain. */
 static guint margin_of(guint nodes, guint up, guint replicas) {
   const guint majority = nodes / 2 + 1;
   return up > majority && replicas > 1 ? MIN(up - majority, replicas - 1) : 0;
 }
 
-/* By the replicas that are there, not by those that are being made. */
+/* Only complete replicas count toward the result; replicas that are still being copied do not. */
 guint control_may_fail(const QfsEngineStatus *status) {
   const QfsNodeSet up = nodes_in(status, QFS_NODE_STATE_UP);
   const guint lacking = (guint)__builtin_popcountll(status->placed & ~up);
@@ -199,7 +202,7 @@ static void append_margin(GString *out, guint margin, gboolean more, gboolean is
 
 typedef enum { SPACE_FOR_ALL, SPACE_FOR_SHORT_WRITES, NO_SPACE } Space;
 
-/* Nodes that are up, and have no more space than this. */
+/* Returns the nodes that are up and whose free disk space is at the level `space` or worse. */
 static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = 0;
   for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_UP); rest != 0; rest &= rest - 1) {
@@ -210,7 +213,8 @@ static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
   return status->quorum ? nodes : 0;
 }
 
-/* The store does without as many full nodes as may fail. With more, writes fail. */
+/* Returns the store's free space level as limited by its disks. The store tolerates as many full
+ * nodes as it tolerates failed nodes. If more nodes are full, writes fail. */
 static Space space_on_disks(const QfsEngineStatus *status) {
   Space space = NO_SPACE;
   while (space != SPACE_FOR_ALL &&
@@ -219,7 +223,7 @@ static Space space_on_disks(const QfsEngineStatus *status) {
   return space;
 }
 
-/* What does the option size= leave? */
+/* Returns the store's free space level as limited by the size= option. */
 static Space space_in_size(const QfsEngineStatus *status) {
   if (!status->quorum || status->size_max == 0)
     return SPACE_FOR_ALL;
@@ -233,8 +237,8 @@ static Space space_of(const QfsEngineStatus *status) {
   return MAX(space_on_disks(status), space_in_size(status));
 }
 
-/* Such nodes that the store could do without, if the other disks had room for their files. It keeps
- * them, and writes of their keys fail. */
+/* Returns the full nodes (at the level `space`) that the store could do without if the other
+ * disks had space for their data. These nodes stay in use, and writes to their keys fail. */
 static QfsNodeSet nodes_in_the_way(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = space_of(status) == SPACE_FOR_ALL ? nodes_with(status, space) : 0;
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
@@ -243,14 +247,16 @@ static QfsNodeSet nodes_in_the_way(const QfsEngineStatus *status, Space space) {
   return nodes;
 }
 
-/* Nodes that are there again without what only they may have had. */
+/* Returns the nodes that the store is waiting for and that have returned empty, although they
+ * may have had the only copy of some data. */
 static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
   return status->quorum ? 0
                         : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
                                                 nodes_in(status, QFS_NODE_STATE_REBUILDING));
 }
 
-/* Does the next mount lack what tells it of the nodes? */
+/* Appends a warning if the store's directory or store.conf is missing, because the next mount
+ * needs store.conf to find the nodes. */
 static void append_store_fault(GString *out, const QfsEngineStatus *status) {
   const char *reason = status->store_fault != NULL
                            ? control_plain_reason(status->store_fault, status->store_dir)
@@ -261,13 +267,14 @@ static void append_store_fault(GString *out, const QfsEngineStatus *status) {
     g_string_append_printf(out, "; store.conf is gone, and cannot be written: %s", reason);
 }
 
-/* All nodes are there, and none has what the store held: evicting is refused. Nodes that are down
- * may have it. */
+/* Returns TRUE if every node has returned empty, in which case eviction is refused. While any
+ * node is down, the result is FALSE, because that node may still have the data. */
 static gboolean is_all_lost(const QfsEngineStatus *status) {
   return members(status) > 0 && came_back_empty(status) == G_MAXUINT64 >> (64 - members(status));
 }
 
-/* Keys whose newest version only these nodes may have; the others are served. */
+/* Returns TRUE if the store has a quorum but cannot serve some keys, because their newest
+ * version may exist only on nodes that it is waiting for. */
 static gboolean lacks_some(const QfsEngineStatus *status) {
   return status->quorum && status->waited_for != 0;
 }
@@ -320,7 +327,9 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   GString *out = g_string_new(NULL);
   append_unserved(out, status);
   g_autofree char *nodes = describe_nodes(status);
-  const gboolean is_moving = *nodes == '\0' && lacks_margin(status); /* to more nodes or replicas */
+  /* If all nodes are up but redundancy is below target, the store is rebalancing to more nodes
+   * or replicas. */
+  const gboolean is_moving = *nodes == '\0' && lacks_margin(status);
   if (*nodes != '\0')
     g_string_append(out, nodes);
   else if (is_moving)
@@ -352,7 +361,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   return g_string_free(out, FALSE);
 }
 
-/* ---- the remedies ---- */
+/* ---- recommended actions ---- */
 
 static void add_remedy(GPtrArray *out, const char *format, ...) G_GNUC_PRINTF(2, 3);
 static void add_remedy(GPtrArray *out, const char *format, ...) {
@@ -362,7 +371,9 @@ static void add_remedy(GPtrArray *out, const char *format, ...) {
   va_end(arguments);
 }
 
-/* `to_make`: the directory that is to be there. `then`: what follows by itself. */
+/* Adds the recommended action for a problem with the disk of `dir`. `to_make` is the directory
+ * that the user must create on a new disk, and `then` describes what happens automatically
+ * afterwards. */
 static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
                             const char *to_make, const char *then) {
   if (strstr(reason, "full") != NULL || strstr(reason, "quota") != NULL)
@@ -377,8 +388,9 @@ static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
     add_remedy(out, "check the disk of %s: is it mounted and writable? %s", dir, then);
 }
 
-/* The process that has the node's files, such as the daemon of an earlier mount that waits for the
- * disk; 0: none is told. */
+/* Extracts from a node's failure reason the PID of the process that is using the node's files,
+ * such as an earlier daemon that is blocked on the disk. Returns 0 if the reason names no
+ * process. */
 static int holder_of(const char *reason) {
   const char *process = reason != NULL && strstr(reason, " is in use by ") != NULL
                             ? g_strrstr(reason, "process ")
@@ -396,7 +408,8 @@ static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, in
   }
   g_autofree char *above = g_path_get_dirname(dir),
                   *then = g_strdup_printf("node %d then returns by itself", i + 1);
-  if (status->store_fault == NULL || strcmp(above, status->store_dir) != 0) /* that is told once */
+  /* A problem with the store's own directory is reported once, and not for each node inside it. */
+  if (status->store_fault == NULL || strcmp(above, status->store_dir) != 0)
     add_disk_remedy(out, reason_of(&status->node[i]), dir, above, then);
 }
 
@@ -430,7 +443,8 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
     add_remedy(out, "restore from a backup, or delete: %s", names->str);
 }
 
-/* They have all that they had. */
+/* Returns the nodes that failed only because a newer quorumfs wrote their files. Their data is
+ * intact. */
 static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
   QfsNodeSet nodes = 0;
   for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1)
@@ -439,8 +453,8 @@ static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
   return nodes;
 }
 
-/* The last one that was given a place of its own; when it has one, status says whether others are
- * to follow. */
+/* Recommends moving one node off a shared disk, choosing the highest-numbered node that was
+ * placed explicitly. After that move, the status shows whether more nodes must follow. */
 static void add_shared_remedy(GPtrArray *out, const QfsEngineStatus *status) {
   for (QfsNodeSet rest = qfs_disks_shared(status); rest != 0;) {
     const guint node = 64 - (guint)__builtin_clzll(rest);

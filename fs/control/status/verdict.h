@@ -1,8 +1,11 @@
-/* verdict.h - is the store healthy, and what should its user do if not?
+/* verdict.h - decides whether the store is healthy, and what the user should do if it is not.
  *
- * Owns: the judgement that `status` begins with, for people and for monitoring. Leaves to others:
- * the figures below it (status.c), the exit status of `quorumfs status` (fs/cli/status.c).
- * Pure functions of an engine's status; any thread.
+ * This module produces the verdict at the top of `status`, which both people and monitoring
+ * systems read. The statistics below the verdict come from status.c, and the exit status of
+ * `quorumfs status` is set in fs/cli/status.c.
+ *
+ * These are pure functions of the engine's status. They cannot fail, and any thread may call
+ * them.
  */
 #pragma once
 
@@ -11,45 +14,52 @@
 G_BEGIN_DECLS
 
 typedef enum {
-  CONTROL_HEALTHY, /* every node is in sync */
-  /* all files are served but those that are damaged; fewer nodes may fail than usual, or space runs
-   * out */
+  CONTROL_HEALTHY, /* Every node is in sync. */
+  /* All files except corrupt ones are available, but something needs attention: for example, the
+   * store tolerates fewer node failures than usual, or disk space is running out. */
   CONTROL_DEGRADED,
-  /* all or some files cannot be written: too few nodes are in sync, there is no space, or it
-   * starts */
+  /* Some or all files cannot be written, because too few nodes are in sync, there is no space
+   * left, or the store is still starting. */
   CONTROL_CANNOT_WRITE,
 } ControlHealth;
 
 typedef struct {
   ControlHealth health;
-  char *summary;   /* one sentence without its period: "node 2 is down; one more may fail" */
-  char **remedies; /* what to do, the gentlest first, one line each; empty: nothing */
+  char *summary; /* One sentence, without a final period, that describes the store's condition. */
+  /* NULL-terminated list of one-line recommendations, least disruptive first. It is empty if
+   * there is nothing to do. */
+  char **remedies;
 } ControlVerdict;
 
-/* `mountpoint` stands in the commands that remedies name. Free the verdict with
- * control_verdict_free. */
+/* Computes the verdict for `status`. `mountpoint` appears in the recommended commands. Free the
+ * verdict with control_verdict_free. */
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint);
+/* Frees a verdict. Accepts NULL. */
 void control_verdict_free(ControlVerdict *verdict);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(ControlVerdict, control_verdict_free)
 
-/* "HEALTHY", "DEGRADED", "CANNOT WRITE", as people read them; and "healthy", "degraded",
- * "cannot-write" for programs. */
+/* Returns the name of a health level for display: "HEALTHY", "DEGRADED" or "CANNOT WRITE". */
 const char *control_health_title(ControlHealth health);
+/* Returns the name of a health level for programs: "healthy", "degraded" or "cannot-write". */
 const char *control_health_code(ControlHealth health);
 
-/* "node 2", "nodes 2 and 4", "nodes 1, 2 and 3"; newly allocated. */
+/* Returns a set of nodes as newly allocated text, such as "node 2", "nodes 2 and 4" or "nodes 1,
+ * 2 and 3". */
 char *control_name_nodes(QfsNodeSet nodes);
-/* How many of the nodes in sync may fail while every key stays readable and writable. */
+/* Returns how many of the in-sync nodes may fail while every key stays readable and writable. */
 guint control_may_fail(const QfsEngineStatus *status);
-/* ... when all is as it was configured. */
+/* Returns how many node failures the store tolerates when it has its configured number of nodes
+ * and replicas and all nodes are in sync. */
 guint control_wanted_margin(const QfsEngineStatus *status);
 
-/* Why a node failed, in words for its user. `reason` (may be NULL) is what the log says, with
- * paths, keys and SQLite's words, or words from here, which stay. `dir` (may be NULL): the node's
- * directory, whose name tells nothing. */
+/* Returns a static, user-friendly explanation of why a node failed. `reason` is the logged
+ * error, which may contain paths, keys and SQLite messages; it may also be NULL, or an earlier
+ * result of this function, which is returned unchanged. `dir` is the node's directory or NULL.
+ * Its name is ignored when `reason` is classified. */
 const char *control_plain_reason(const char *reason, const char *dir);
 
-/* "about 3 minutes left", newly allocated; NULL for a negative number: it cannot be told. */
+/* Returns an estimate of the remaining time as newly allocated text, such as "about 3 minutes
+ * left". Returns NULL if `seconds` is negative, which means that the time is unknown. */
 char *control_time_left(gint64 seconds);
 
 G_END_DECLS

@@ -1,6 +1,8 @@
-/* clients.c - programs on the hosts. Each has one request under way, and pauses between two.
+/* clients.c - the simulated programs on the hosts. Each program has one pending request at a
+ * time and pauses between requests.
  *
- * OPEN reads as fs/ does: from memory, by the promises of cluster/multihost.h.
+ * The OPEN action reads from the host's cache whenever cluster/multihost.h allows it, as the
+ * code in fs/ does.
  */
 #include "world.h"
 
@@ -19,7 +21,7 @@ static void pause_client(Client *client) {
            client);
 }
 
-/* ---- memory ---- */
+/* ---- The host's cache of GET results ---- */
 
 void clients_listen(const QfsForeignWrite *writes, guint n, gpointer data) {
   Host *host = data;
@@ -109,7 +111,7 @@ static void answered(QfsRequest *request, gpointer data) {
 
 /* ---- requests ---- */
 
-/* ACTIONS: it must not fail. */
+/* Submits a request. The pseudo-action ACTIONS marks a request that must not fail. */
 static void submit(Client *client, Action action, QfsRequest *request) {
   World *world = client->host->world;
   Op *op = g_new(Op, 1);
@@ -209,7 +211,8 @@ static QfsRequest *draw_request(Client *client, Action action) {
   return request;
 }
 
-/* These fit a drawn request to what the client has. FALSE: it is not to be submitted. */
+/* The following functions adapt a random request to the client's state. They return FALSE if the
+ * request should not be submitted. */
 
 static gboolean fit_open(Client *client, QfsRequest *request) {
   Host *host = client->host;
@@ -260,7 +263,8 @@ static gboolean fit_lock(Client *client, QfsRequest *request) {
   return TRUE;
 }
 
-/* It keeps a removed file, appends to it, and lets it go. */
+/* Runs the next step of a client that keeps a removed file open, appends to it and finally
+ * closes it. */
 static gboolean fit_keep(Client *client, QfsRequest *request) {
   World *world = client->host->world;
   g_clear_pointer(&request->key, g_free);
@@ -291,7 +295,8 @@ static Action draw_action(World *world) {
   return action;
 }
 
-/* At the end of the run it gives back what it has. ACTIONS: nothing is left. */
+/* Returns the client's next action. At the end of the run, the client releases its lock and open
+ * files, and then this function returns ACTIONS. */
 static Action next_action(Client *client) {
   if (client->host->world->has_clients)
     return draw_action(client->host->world);

@@ -1,14 +1,20 @@
-/* judge.c - checks the hosts against the history of the server.
+/* judge.c - checks the behaviour of the hosts against the revision history of the etcd server.
  *
- * The rules of files are tested elsewhere (hosts.c). Here they run once more, on the true state:
- *  J1. A commit writes what its rule decides at that revision. A request commits at most once.
- *  J2. A request that failed has not committed, and never does, unless it said QFS_UNKNOWN.
- *  J3. Answers are linearizable: each is right at a revision no older than any shown before its
- *      request began. That includes what is shown from memory.
- *  J4. A version has the bytes that were written to it. A reader is given the time to finish.
- *  J5. Two hosts never have one lock. A host commits only while it has had its locks throughout.
- *  J6. Watchers get all events in one order, and a writer gets its own before its answer.
- *  J7. In the end there is no garbage, and no piece is missing.
+ * hosts.c tests the filesystem rules themselves. This file runs them again on the server's true
+ * state, and checks these invariants:
+ *  J1. A commit writes exactly what its rule decides at that revision. A request commits at most
+ *      once.
+ *  J2. A failed request has not committed and never commits later, unless it failed with
+ *      QFS_UNKNOWN.
+ *  J3. Answers are linearizable, including those from a cache. Each answer is correct at a
+ *      revision that is not older than any revision returned before its request began.
+ *  J4. A version contains the bytes that were written to it, and these stay available long
+ *      enough for a reader to finish.
+ *  J5. Two hosts never hold the same lock. A host commits only if it has held its locks without
+ *      interruption.
+ *  J6. All watchers receive events in the same order, and a writer receives its own events
+ *      before its answer.
+ *  J7. At the end of a run, no garbage remains and no blob is missing.
  */
 #include "world.h"
 
@@ -50,13 +56,14 @@ QfsRecord *judge_record(const World *world, const char *key, gint64 revision) {
   return record;
 }
 
-/* ---- kv.h at one revision of the server ---- */
+/* ---- An implementation of kv.h that reads one revision of the server ---- */
 
 typedef struct {
   QfsTxn txn;
   const World *world;
   gint64 revision;
-  const QfsRecord *result; /* has what the host chose: timestamp and number. May be NULL */
+  /* Supplies the timestamp and inode number that the host chose. May be NULL. */
+  const QfsRecord *result;
   GPtrArray *records;
 } Past;
 
@@ -104,7 +111,8 @@ static gint64 past_wall_ns(QfsTxn *txn) {
 
 static void past_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {}
 
-/* The caller resets the result. */
+/* Runs the request's rule on the server's state at `revision` and returns the decision. The
+ * caller releases the result with qfs_txn_reset. */
 static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) {
   static const QfsTxnOps questions = {past_get,       NULL,        past_directory, past_is_empty,
                                       past_timestamp, past_number, past_wall_ns,   past_name_chunks,
@@ -127,7 +135,7 @@ static gboolean is_same(const QfsRecord *a, const QfsRecord *b) {
          a->attr.nlink == b->attr.nlink && g_bytes_equal(a->tail, b->tail);
 }
 
-/* ---- J4 ---- */
+/* ---- Checking the bytes of values ---- */
 
 void judge_add_content(World *world, guint64 digest, GBytes *content) {
   g_hash_table_insert(world->contents, g_memdup2(&digest, sizeof digest), content);
@@ -243,7 +251,8 @@ static void judge_commit(World *world, Op *op, gint64 revision) {
       judge_lock(world, &op->client->host->clients[i], revision);
 }
 
-/* What no request has written: only files without a name go, and tombstones with nothing below. */
+/* Checks a change that no client request has made. Garbage collection may remove only unlinked
+ * files, and tombstones that have no other tombstones below them. */
 static void judge_collected(const World *world, const EtcdRow *event) {
   if (g_str_has_prefix(event->key, ETCD_ENTRIES))
     g_assert_true(event->value == NULL && qfs_key_is_in(etcd_key_file(event->key), QFS_ORPHAN_DIR));
@@ -294,7 +303,7 @@ static gboolean is_right_at(const World *world, const Op *op, gint64 revision) {
   if (request->type == QFS_REQUEST_LIST)
     return is_listing_at(world, request, revision);
   QfsTxn txn = decide_at(op, revision, NULL);
-  /* POSIX allows either error for a rename that has both faults. */
+  /* POSIX allows either error for a rename to which both QFS_NOT_EMPTY and QFS_INVALID apply. */
   const gboolean has_both = txn.status == QFS_NOT_EMPTY && request->status == QFS_INVALID;
   const gboolean is_right = txn.n_writes == 0 && (txn.status == request->status || has_both) &&
                             is_same(txn.record, request->record);
@@ -304,14 +313,16 @@ static gboolean is_right_at(const World *world, const Op *op, gint64 revision) {
 
 void judge_remembered(World *world, const char *key, const QfsRecord *record) {
   for (gint64 revision = world->floor;; revision++) {
-    g_assert_cmpint(revision, <=, world->server->revision); /* J3 */
+    /* The cached record must match some sufficiently recent revision. */
+    g_assert_cmpint(revision, <=, world->server->revision);
     g_autoptr(QfsRecord) stored = judge_record(world, key, revision);
     if (is_same(qfs_record_exists(stored) ? stored : NULL, record))
       return;
   }
 }
 
-/* TRUE: the request has failed, and was allowed to. */
+/* Returns TRUE if the request failed because of a fault, after checking that such a failure was
+ * allowed. */
 static gboolean judge_failure(World *world, const Op *op) {
   const QfsStatus status = op->request->status;
   const gboolean is_too_late = op->request->type == QFS_REQUEST_KEEP && status == QFS_STALE;
@@ -327,7 +338,8 @@ static gboolean judge_failure(World *world, const Op *op) {
       (host->product->is_closed || world->now_us >= op->begun_us + host->config.timeout_ms * MS);
   g_assert_true(status != QFS_IO || may_await_bucket || has_lost_lock ||
                 world->rot_us >= op->begun_us || op->action == STAGE);
-  g_assert_true(op->committed == 0 || status == QFS_UNKNOWN); /* J2 */
+  /* A request that has committed may fail only with QFS_UNKNOWN. */
+  g_assert_true(op->committed == 0 || status == QFS_UNKNOWN);
   world->tally->failed++;
   world->tally->done_unknown += op->committed != 0;
   world->tally->locks_lost += has_lost_lock;
@@ -350,13 +362,15 @@ void judge_answer(Op *op) {
   if (op->committed != 0) {
     g_assert_true(request->status == QFS_OK && is_same(request->record, op->expected.record));
     g_assert_cmpuint(request->offset, ==, op->expected.offset);
-    g_assert_true(host->next_event >= op->events_end || host->gaps > 0); /* J6 */
+    /* The writer must receive its own change events before its answer. */
+    g_assert_true(host->next_event >= op->events_end || host->gaps > 0);
     revision = op->committed;
   } else if (request->type == QFS_REQUEST_READ) {
     judge_read(world, op);
   } else if (has_rule(request)) {
     for (; !is_right_at(world, op, revision); revision++)
-      g_assert_cmpint(revision, <, world->server->revision); /* J3 */
+      /* The answer must be correct at some sufficiently recent revision. */
+      g_assert_cmpint(revision, <, world->server->revision);
   }
   world->floor = MAX(world->floor, revision);
 }
@@ -377,9 +391,10 @@ void judge_event(const QfsChange *change, gpointer data) {
     g_assert_cmpuint(host->gaps--, >, 0);
 }
 
-/* ---- J7; clients_probe has read the values ---- */
+/* ---- Checking for garbage and missing blobs ---- */
 
-/* Nobody looks for pieces of a session that was swept. */
+/* Checks that the session of a new blob still has its guard key. Garbage collection would never
+ * find a blob that is uploaded after its session was cleaned up. */
 void judge_piece(const World *world, const char *name) {
   const EtcdKey guard = etcd_key(ETCD_GUARDS, g_ascii_strtoull(name, NULL, 16));
   g_assert_nonnull(server_value(world->server, guard.text, world->server->revision));

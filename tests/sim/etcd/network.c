@@ -1,4 +1,5 @@
-/* network.c - env.h for the simulator. A request that has timed out may still arrive. */
+/* network.c - implements the etcd engine's env.h on a simulated network. A request that has
+ * timed out may still reach the server. */
 #include "world.h"
 
 #include <string.h>
@@ -17,7 +18,7 @@ typedef struct {
   gsize offset, length;
   Host *host;
   EtcdReply reply;
-  gint64 back_us; /* the way of the reply; negative: it is lost */
+  gint64 back_us; /* Delay of the reply, or a negative number if the reply is lost. */
 } Message;
 
 static gboolean happens(Host *host, guint per_thousand) {
@@ -222,7 +223,8 @@ static void grant(EtcdEnv *env, guint ttl_s, EtcdDone done, gpointer data) {
 }
 
 static void renew(EtcdEnv *env, gint64 lease, EtcdDone done, gpointer data) {
-  if (happens((Host *)env, 10)) /* the worst moment to fall asleep */
+  /* Suspending the host during a lease renewal is the worst case for leases. */
+  if (happens((Host *)env, 10))
     ((Host *)env)->asleep_until_us = now_us(env) + 2500 * MS;
   send_message(env, (Message){RENEW, done, data, .number = lease});
 }

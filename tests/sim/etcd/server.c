@@ -1,4 +1,4 @@
-/* server.c - see server.h. */
+/* server.c - implements the in-memory model of etcd. */
 #include "server.h"
 
 #include "cluster/etcd/protocol/schema.h"
@@ -6,12 +6,12 @@
 #include <string.h>
 
 typedef struct {
-  EtcdRow row; /* borrows from the history */
+  EtcdRow row; /* The server's history owns the key and value of this row. */
   gint64 lease;
 } Version;
 
 typedef struct {
-  gint64 ttl_s, until_us; /* 0, 0: it has ended */
+  gint64 ttl_s, until_us; /* Both fields are 0 once the lease has ended. */
 } Lease;
 
 static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
@@ -177,7 +177,8 @@ static gboolean holds(const Server *server, const EtcdCompare *compare) {
   return rows->len > 0 || holds_of(compare, &(EtcdRow){0});
 }
 
-/* Also: no key is put, and written a second time. */
+/* Returns TRUE if `ops` contains a put. Also asserts that no other operation writes a key that
+ * is put, which etcd forbids. */
 static gboolean has_put(const GArray *ops) {
   const EtcdOp *op = (const EtcdOp *)ops->data;
   gboolean has = FALSE;

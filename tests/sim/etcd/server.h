@@ -1,7 +1,8 @@
-/* server.h - etcd as a table in memory: transactions, history, leases, compaction, a quota.
+/* server.h - an in-memory model of etcd with transactions, leases, compaction and a quota.
  *
- * It keeps all history for the judge, and refuses hosts what is compacted. It ends the process at a
- * transaction that etcd would refuse as malformed.
+ * The server keeps all revisions for the checks in judge.c, but refuses hosts access to
+ * compacted revisions. It reports failures in the outcome of an EtcdReply. A transaction that
+ * etcd would reject as malformed aborts the process. The server is used on one thread.
  */
 #pragma once
 
@@ -10,25 +11,33 @@
 typedef struct {
   gint64 revision, compacted;
   gboolean is_full;
-  gboolean is_filling; /* the next put is done, and is answered ETCD_NO_SPACE all the same */
-  GPtrArray *history;  /* by revision: its events, etcd_rows_new */
-  GTree *keys;         /* key -> its versions */
+  /* If TRUE, the next put is applied but answered with ETCD_NO_SPACE, and the server becomes
+   * full. */
+  gboolean is_filling;
+  GPtrArray *history; /* The events of each revision, as arrays from etcd_rows_new. */
+  GTree *keys;        /* Maps each key to the array of its versions. */
   GArray *leases;
 } Server;
 
 Server *server_new(void);
 void server_free(Server *server);
 
-/* The caller unreferences `ranges` of the reply. */
+/* Executes a transaction. The caller releases the `ranges` array of the reply. */
 EtcdReply server_txn(Server *server, const EtcdTxn *txn);
+/* Creates a lease that expires after `ttl_s` seconds. Fails with ETCD_NO_SPACE if the server is
+ * full. */
 EtcdReply server_grant(Server *server, gint64 ttl_s, gint64 now_us);
+/* Extends a lease by its time to live. Fails with ETCD_NOT_FOUND if the lease has ended. */
 EtcdReply server_renew(Server *server, gint64 lease, gint64 now_us);
+/* Ends a lease and deletes the keys that are attached to it. */
 EtcdReply server_revoke(Server *server, gint64 lease);
+/* Revokes all leases that have expired by `now_us`. */
 void server_expire(Server *server, gint64 now_us);
 
-/* The value at `revision`, borrowed; NULL: absent. */
+/* Returns the value of `key` at `revision`, or NULL if the key was absent. The server owns the
+ * value. */
 GBytes *server_value(const Server *server, const char *key, gint64 revision);
-/* The rows of a table at `revision`; a new array. */
+/* Returns a new array with the rows that had the key prefix `table` at `revision`. */
 GArray *server_rows(const Server *server, const char *table, gint64 revision);
-/* The events of `revision` in a table; a new array. */
+/* Returns a new array with the events of `revision` whose keys have the prefix `table`. */
 GArray *server_events(const Server *server, const char *table, gint64 revision);

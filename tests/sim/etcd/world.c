@@ -1,5 +1,6 @@
-/* world.c - see world.h. ETCD_SEEDS=N in the environment runs N seeds of each mix, from
- * ETCD_START on. */
+/* world.c - runs the simulations of the etcd engine, with their workloads, faults and final
+ * checks. Set ETCD_SEEDS=N in the environment to run N seeds of each workload, and ETCD_START to
+ * choose the first seed. */
 #include "world.h"
 
 #include "tests/sim/hand.h"
@@ -144,7 +145,8 @@ static void run_until_idle(World *world) {
   }
 }
 
-/* Every host serves again after the faults. A lost watch is noticed at the first commit. */
+/* Checks that every host serves requests again after the faults have ended. A host notices a
+ * lost watch at its first commit. */
 static void check_recovery(World *world) {
   world->has_faults = world->has_clients = FALSE;
   make_space(NULL, world->server);
@@ -156,7 +158,8 @@ static void check_recovery(World *world) {
   run_until_idle(world);
 }
 
-/* A new host can read, although the others have lost their watches and nobody commits. */
+/* Checks that a new host can read, although the other hosts have lost their watches and no host
+ * commits anything. */
 static void check_newcomer(World *world) {
   for (guint i = 1; i < world->n_machines; i++)
     world->machines[i]->watch.func = NULL;
@@ -166,7 +169,8 @@ static void check_newcomer(World *world) {
   run_until_idle(world);
 }
 
-/* After a failed request a piece may stay until the end of its session. */
+/* Checks that all garbage is collected. If the run had faults, all sessions are ended first,
+ * because the blobs of a failed request may remain until their session ends. */
 static void check_garbage(World *world) {
   while (!world->mix->is_calm && world->n_machines > 1)
     host_end(world->machines[--world->n_machines], TRUE);
@@ -251,7 +255,7 @@ static void test_mix(gconstpointer data) {
                  "%u reads from memory; %u hosts lost a session, %u gaps",
                  seeds, done, tally.failed, tally.done_unknown, tally.locks_lost, tally.from_memory,
                  tally.sessions_lost, tally.gaps);
-  /* The runs have met what they are for. */
+  /* Verify that the runs exercised unknown outcomes, lost sessions and gaps in watches. */
   g_assert_true(seeds < mix->seeds || mix->is_calm ||
                 (tally.done_unknown > 0 && tally.sessions_lost > 0 && tally.gaps > 0));
 }

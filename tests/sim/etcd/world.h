@@ -1,9 +1,12 @@
-/* world.h - several hosts of cluster/etcd on one simulated etcd, in virtual time.
+/* world.h - a simulation of several hosts of the etcd engine on one etcd, in virtual time.
  *
- *   world.c     mixes, faults, the end of a run      clients.c  what programs ask, and remember
- *   network.c   env.h: delays, losses, watches       judge.c    what must hold
+ *   world.c     workloads, faults and the final checks of a run
+ *   clients.c   the programs on the hosts, with their requests and caches
+ *   network.c   the engine's env.h, with delays, lost messages and watches
+ *   judge.c     the invariants
  *
- * A seed decides everything. A failed check ends the process, and names the seed.
+ * The simulation has one thread, and the seed determines every event. A failed check aborts the
+ * process and prints the seed.
  */
 #pragma once
 
@@ -28,9 +31,9 @@ typedef enum {
 typedef struct {
   const char *path;
   guint seeds;
-  gboolean is_calm;   /* no faults: then no request may fail */
-  guint names;        /* in each directory */
-  guint long_percent; /* of the values */
+  gboolean is_calm;   /* TRUE if no faults are injected, so that no request may fail. */
+  guint names;        /* Number of file names used in each directory. */
+  guint long_percent; /* Percentage of the values that are large. */
   guint run_ms, pause_ms_max, timeout_ms;
   guint weight[ACTIONS];
 } Mix;
@@ -45,20 +48,20 @@ typedef struct Host Host;
 
 typedef struct {
   Host *host;
-  guint64 seen;      /* a timestamp, for compare-and-swap */
-  QfsRecord *opened; /* a long value that it is going to read */
+  guint64 seen;      /* Timestamp from the last answer, for compare-and-swap. */
+  QfsRecord *opened; /* A large value that the client has opened for reading. */
   gint64 opened_us;
   gboolean is_pinned;
-  GByteArray *staged; /* NULL: it stages nothing */
+  GByteArray *staged; /* Bytes staged so far, or NULL if the client is not staging. */
   QfsObjectId object;
-  guint64 locked;   /* the file on which it has a lock, or may have one; 0: none */
-  gint64 locked_at; /* the revision at which it was granted; 0: it was not */
-  char *kept;       /* the key of a file without a name */
+  guint64 locked;   /* Number of the file that the client has or may have locked, or 0. */
+  gint64 locked_at; /* Revision at which the lock was granted, or 0 if it was not. */
+  char *kept;       /* Key of an unlinked file that the client keeps open. */
 } Client;
 
-/* One life of a mount. */
+/* One mount of the store on a simulated machine. A restart creates a new Host. */
 struct Host {
-  EtcdEnv env; /* first */
+  EtcdEnv env; /* Must be first, because callbacks cast the environment to a Host. */
   World *world;
   QfsEngineConfig config;
   EtcdHost *product;
@@ -66,16 +69,16 @@ struct Host {
   gint64 asleep_until_us, cut_until_us;
   gboolean is_dead;
   struct {
-    EtcdWatchFunc func; /* NULL: there is none, or it is lost without a word */
+    EtcdWatchFunc func; /* Watch callback, or NULL if there is no watch or it was silently lost. */
     gpointer user_data;
     gint64 next;
     gboolean is_scheduled;
   } watch;
 
   Client clients[CLIENTS];
-  GHashTable *memory; /* as the inodes of fs/: key -> what a GET answered */
-  guint generation;   /* of `memory` */
-  QfsRecord *removed; /* by another host, lately */
+  GHashTable *memory; /* Maps keys to their last GET results, like the inode cache in fs/. */
+  guint generation;   /* Incremented whenever entries of `memory` are invalidated. */
+  QfsRecord *removed; /* The file that another host removed most recently. */
   guint next_event, gaps;
 };
 
@@ -83,11 +86,11 @@ typedef struct {
   Client *client;
   Action action;
   QfsRequest *request;
-  QfsRecord *version; /* of a KEEP, whose answer takes its place in the request */
+  QfsRecord *version; /* Original record of a KEEP request, which the answer overwrites. */
   guint generation;
-  gint64 floor;     /* the answer shows this revision or a later one */
-  gint64 committed; /* 0: not so far */
-  QfsTxn expected;  /* of the commit */
+  gint64 floor;     /* The answer must reflect this revision or a later one. */
+  gint64 committed; /* Revision at which the request committed, or 0 if it has not. */
+  QfsTxn expected;  /* The writes and the answer that the commit must produce. */
   guint events_end;
   gboolean is_answered;
   gint64 begun_us;
@@ -101,56 +104,69 @@ struct World {
   gint64 now_us;
   gboolean has_faults, has_clients;
   Server *server;
-  GTree *bucket; /* name -> GBytes */
-  gint64 rot_us; /* when a piece was last read wrong */
+  GTree *bucket; /* The simulated S3 bucket, which maps object names to GBytes. */
+  gint64 rot_us; /* Time at which a read from the bucket last returned corrupt data. */
   guint n_machines;
   Host *machines[MACHINES_MAX];
-  GPtrArray *hosts; /* also the dead ones */
+  GPtrArray *hosts; /* All hosts, including those that have ended. */
   GPtrArray *ops;
-  guint busy; /* clients that have not ended, and requests that are not answered */
+  guint busy; /* Number of running clients plus number of unanswered requests. */
   guint64 directories[DIRECTORIES];
 
-  /* judge.c */
-  gint64 judged;        /* revision */
-  gint64 floor;         /* the newest revision that an answer has shown */
-  GHashTable *commits;  /* name -> Op */
-  GHashTable *contents; /* digest -> GBytes */
-  GArray *events;       /* QfsChange, borrowed from the ops */
+  /* The following fields belong to judge.c. */
+  gint64 judged;        /* The newest revision that has been checked. */
+  gint64 floor;         /* The newest revision that any answer has reflected. */
+  GHashTable *commits;  /* Maps the name of each commit to its Op. */
+  GHashTable *contents; /* Maps the digest of each value to its bytes. */
+  GArray *events;       /* Expected QfsChange events in order. The operations own their contents. */
 };
 
 static inline void world_at(World *world, gint64 delay_us, SimEventFn fn, gpointer data) {
   sim_queue_push(&world->queue, &(SimEvent){world->now_us + delay_us, .fn = fn, .data = data});
 }
-/* TRUE: the host sleeps, and the event comes again soon after it wakes. */
+/* Returns TRUE if the host is suspended, and then reschedules the event for shortly after the
+ * host resumes. */
 gboolean host_defers(Host *host, SimEventFn fn, gpointer data);
 
-/* network.c */
+/* ---- Functions of network.c ---- */
+/* Connects the host's environment to the simulated etcd and, if `has_bucket` is TRUE, to S3. */
 void network_connect(Host *host, gboolean has_bucket);
-/* The server may have new revisions. */
+/* Checks any new revisions of the server and schedules their delivery to the hosts' watches. */
 void network_spread(World *world);
+/* Ends the host's watch and reports `outcome` to its callback. */
 void network_end_watch(Host *host, EtcdOutcome outcome);
 
-/* clients.c */
+/* ---- Functions of clients.c ---- */
 void clients_start(Host *host);
 void clients_free(Host *host);
+/* Drops the cache entries that writes of other hosts have changed, or all entries if `n` is 0. */
 void clients_listen(const QfsForeignWrite *writes, guint n, gpointer host);
-/* At the end of a run: a put, and a read of every long value. */
+/* Submits one write and a read of every large value. These requests test the host at the end of
+ * a run and must succeed. */
 void clients_probe(Host *host);
-void clients_read_probe(Host *host); /* a get of what that put wrote */
+void clients_read_probe(Host *host); /* Submits a get of the key that clients_probe has written. */
 void op_free(gpointer op);
 
-/* judge.c */
+/* ---- Functions of judge.c ---- */
 void judge_init(World *world);
 void judge_clear(World *world);
-/* After each call of the product: which commits are of which requests. */
+/* Records which request each newly sent commit belongs to. Must be called after every call into
+ * the engine. */
 void judge_note_commits(Host *host);
-void judge_add_content(World *world, guint64 digest, GBytes *content); /* takes it over */
+/* Records the expected bytes of the value with this digest. Takes ownership of `content`. */
+void judge_add_content(World *world, guint64 digest, GBytes *content);
+/* Checks the writes of a new revision of the server. */
 void judge_revision(World *world, gint64 revision);
+/* Checks the answer to a request against the server's revisions. */
 void judge_answer(Op *op);
-/* `record` (NULL: there is none) was shown from memory. */
+/* Checks that a result served from a host's cache is not stale. `record` is NULL if the key was
+ * cached as absent. */
 void judge_remembered(World *world, const char *key, const QfsRecord *record);
+/* Checks that a host's watchers receive change events in commit order. */
 void judge_event(const QfsChange *change, gpointer host);
-void judge_piece(const World *world, const char *name); /* a host sends it to the bucket */
+/* Checks that a host may upload the blob `name` to the bucket. */
+void judge_piece(const World *world, const char *name);
+/* Checks that etcd and the bucket contain no garbage and lack no blob. */
 void judge_garbage(World *world);
-/* What is at `key` at `revision`; a new reference, or NULL. */
+/* Returns a new reference to the record of `key` at `revision`, or NULL if there is none. */
 QfsRecord *judge_record(const World *world, const char *key, gint64 revision);
