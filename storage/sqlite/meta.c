@@ -26,14 +26,14 @@
 
 #include <string.h>
 
-/* The 64-bit fields of QfsNodeMeta. Each is stored in a row that has the field's name. */
-#define SCALAR(field) {#field, offsetof(QfsNodeMeta, field)}
+/* The 64-bit fields of QfsNodeMeta and the names of their rows, which are part of the format. */
+#define SCALAR(row, field) {row, offsetof(QfsNodeMeta, field)}
 static const struct {
   const char *name;
   gsize offset;
-} scalars[] = {SCALAR(generation), SCALAR(promised_epoch), SCALAR(mark),
-               SCALAR(settled),    SCALAR(ceiling),        SCALAR(numbers),
-               SCALAR(wiped),      SCALAR(rested),         SCALAR(woken)};
+} scalars[] = {SCALAR("generation", generation), SCALAR("promised_epoch", promised_epoch), SCALAR("mark", mark),
+               SCALAR("settled", settled),    SCALAR("ceiling", ceiling),        SCALAR("numbers", numbers),
+               SCALAR("wiped", wiped),      SCALAR("rested", rested),         SCALAR("woken", woken)};
 #define SCALAR_OF(meta, i) G_STRUCT_MEMBER(guint64, meta, scalars[i].offset)
 #define SCALAR_BYTES (G_N_ELEMENTS(scalars) * 8)
 /* Maximum length of the row "view_passed". Each number has at most 20 digits and a separator. */
